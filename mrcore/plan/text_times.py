@@ -1,9 +1,9 @@
-"""Lets a text column stand for its times where a step needs times, in the format that its first values show.
+"""Coerces text columns to dates or timestamps where a step needs times, in the format detected from a sample.
 
-:mod:`mrcore.plan.text_samples` reads these values.
+:mod:`mrcore.plan.text_samples` reads the sample.
 
-Even a column in ISO 8601 is parsed, because a single value with another spelling after the sample would make the order
-of its texts wrong. Only dates without a time of day are sorted as text, if the sample has one spelling of them.
+Even a column in ISO 8601 is parsed, because one differently spelled value beyond the sample would make text order
+wrong. Only dates without a time of day are sorted as text, and only if the sample spells them all alike.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ if TYPE_CHECKING:
 _NANOSECONDS = r"[.,]\d{7}"
 _FULL_DATE = r"\d{4}(?:[-/.]\d\d?[-/.]\d|\d{4}T\d)"
 _ISO_DATE = r"\d{4}-\d\d-\d\d"
-_YEAR_OF_NO_DATE = r"[12]\d{3}(?!-\d\d-(?!00)\d\d$)"  # 2026-02-30 is a wrong date, but 1994-00-00 a partial one
+_YEAR_OF_NO_DATE = r"[12]\d{3}(?!-\d\d-(?!00)\d\d$)"  # 2026-02-30 is an invalid date, but 1994-00-00 is a partial one
 _OF_TIME = ("to_date", "to_timestamp", *TIME_PARTS)
 _TO_TIME = (
     "dt.to_datetime", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.from_epoch",
@@ -70,45 +70,46 @@ _TO_TIME = (
 )  # fmt: skip
 
 
-def with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
-    """Returns a table whose form has the formats of its dates and timestamps: the stated ones, else the detected ones.
+def with_formats(table: Table, formats: Mapping[str, str], declared_columns: Sequence[Column] = ()) -> Table:
+    """Returns the table with a format for its date and timestamp columns: as declared, or else as detected.
 
     Args:
-        stated: the columns of a schema, which may have formats, too.
+        declared_columns: the columns of the user's schema, which may declare formats too.
 
     Raises:
-        UsageError: the values leave the order of day and month open, or a folder has the column.
+        UsageError: the day/month order is ambiguous, or a format was declared for a partition column.
     """
-    found = {**formats, **{column.name: column.format for column in stated if column.format}}
+    format_by_name = {**formats, **{column.name: column.format for column in declared_columns if column.format}}
     for column in (*table.columns, *table.inner):
-        if column.in_path and column.name in found:
+        if column.in_path and column.name in format_by_name:
             raise UsageError(f"partition column {column.name!r} takes no format: remove it, and use date(format=)")
-        if column.type in TIMES and column.name not in found:
+        if column.type in TIMES and column.name not in format_by_name:
             sample = sample_of(((table, column),))
-            found[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
+            format_by_name[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
     assert isinstance(table.form, Csv | JsonLines)
-    form = msgspec.structs.replace(table.form, formats=tuple([pair for pair in found.items() if pair[1]]))
+    form = msgspec.structs.replace(table.form, formats=tuple([pair for pair in format_by_name.items() if pair[1]]))
     return msgspec.structs.replace(table, form=form)
 
 
 def detected_format(rows: Node, name: str) -> str:
-    """Returns the order of day and month in a text column; empty if its times need none, or nobody knows.
+    """Returns the day/month order of a text column, or "" if its times need none or it cannot be determined.
 
     Raises:
-        UsageError: the values leave it open.
+        UsageError: the sampled values fit several orders.
     """
     return _order(name, sample_of(origins_of(rows, name)), "format='ORDER'")
 
 
 def time_of_text(value: Expression, kind: str, form: str) -> Call:
-    """Returns the ``date`` or ``timestamp`` in a text of a format, which may be empty."""
+    """Returns the call that parses text as a ``date`` or ``timestamp``, with the format ``form`` unless it is empty."""
     return Call(f"parse_{kind}", (value, Lit(form))) if form else Call(f"to_{kind}", (value,))
 
 
 def as_time(rows: Node, name: str) -> Call | None:
-    """Returns the times by which a text column is sorted, if it has only times and these do not sort as text.
+    """Returns the call that parses a text column of times for sorting, or None if the column is sorted as text.
 
-    If they stay text all the same, a note says so. They do in a stream, which must keep the steps that it began with.
+    Prints a note if the times stay text although text order is wrong for them. That is always so in a stream, which
+    must keep the steps that it started with.
     """
     sample = _sample_of_times(rows, name)
     if sample is None:
@@ -121,20 +122,21 @@ def as_time(rows: Node, name: str) -> Call | None:
         remedy = f"{sample.option(sample.kind)} reads them"
         if sample.others:
             conversion = f"col({name!r}).{sample.kind}()"
-            remedy = f"it also has {sample.other!r}: name that with --null (nulls=), or write {conversion}"
+            remedy = f"it also has {sample.other!r}: mark that as missing with --null (nulls=), or write {conversion}"
         _tell(sample, f"column {name!r} has times such as {sample.first!r}, which are compared as text: {remedy}")
         return None
     return _parsed(sample, name)
 
 
 def sort_key(rows: Node, name: str) -> Expression | None:
-    """Returns the values by which a text column is sorted; None if these are its texts."""
+    """Returns the expression that sorts a text column chronologically, or None if it is sorted as text."""
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
     if sample is None or not sample.is_iso:
         return as_time(rows, name)
     if not sample.has_clock and are_uniform(spellings_in(rows, name) - {""}):
         return None
-    # One spelling for all times, among which other values keep their places. Parsing drops nanoseconds.
+    # Normalize all times to one spelling, and let other values sort among them as text. Parsing drops nanoseconds, so
+    # in that case append the original text.
     has_nanoseconds = any(re.search(_NANOSECONDS, spelling) for spelling in sorted(spellings_in(rows, name)))
     key = sortable_text(rows, name) if has_nanoseconds else None
     if key is None:
@@ -143,12 +145,13 @@ def sort_key(rows: Node, name: str) -> Expression | None:
 
 
 def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Expression | None:
-    """Returns texts that sort as the times of a column in ISO 8601 do, and end with its own; None for other columns.
+    """Returns an expression that prefixes ISO 8601 strings with a chronological sort key; None for other columns.
 
-    The extremes of such a column are texts, whatever its spellings are. A value that is no time gives null.
+    This lets min and max return the original string, however the times are spelled. A value that is not a time becomes
+    null.
 
     Args:
-        in_any_spelling: also take a column of other times, if the order of day and month is known.
+        in_any_spelling: also accept times that are not in ISO 8601, if their day/month order is known.
     """
     sample = _sample_of_times(rows, name) if rows.is_bounded else None
     if sample is None or not (sample.is_iso or (in_any_spelling and _has_order(sample, name))):
@@ -165,20 +168,22 @@ def sortable_text(rows: Node, name: str, *, in_any_spelling: bool = False) -> Ex
 
 
 def _with_sort_key(text: Expression, key: Expression) -> Call:
+    """Returns the concatenation of ``key``, ``SORT_KEY_END`` and ``text``."""
     return Call(CONCAT, (Call(CONCAT, (key, Lit(SORT_KEY_END))), text))
 
 
 def original_text(sortable: Expression) -> Call:
-    """Returns the texts of which :func:`sortable_text` has made some values."""
+    """Returns the expression that strips the sort key added by :func:`sortable_text`."""
     return Call("split_part", (sortable, Lit(SORT_KEY_END), Lit(2)))
 
 
 def _sample_of_times(rows: Node, name: str) -> ColumnSample | None:
-    """Returns the sample of a text column whose type the user has not stated, if most of its values are times."""
+    """Returns the sample of a column inferred as text if most of its values are times, otherwise None."""
     return _sample_of_origins(origins_of(rows, name))
 
 
 def _sample_of_origins(origins: Sequence[tuple[Table, Column]]) -> ColumnSample | None:
+    """Returns the sample of these source columns if they were inferred as text and mostly hold times, else None."""
     if not origins or not all(column.guessed for _, column in origins):
         return None
     first = first_text_in(*origins[0])
@@ -189,21 +194,22 @@ def _sample_of_origins(origins: Sequence[tuple[Table, Column]]) -> ColumnSample 
         return None
     if sample.others and _may_be_codes(sample):
         return None
-    # Bare years among dates, and versions such as 2024.01.15.1, have their right places only in the order of text.
+    # Bare years among dates, and versions such as 2024.01.15.1, sort correctly only as text.
     are_timestamps = sample.has_clock and re.match(_ISO_DATE, sample.first)
     return None if sample.is_iso and not are_timestamps and re.match(_YEAR_OF_NO_DATE, sample.other) else sample
 
 
 def _may_be_codes(sample: ColumnSample) -> bool:
-    """Whether values may only happen to be times, as the season 2011-12, the week 2025-01 and the code 1234-056 do.
+    """Whether the values may be codes that merely look like times: season 2011-12, week 2025-01, code 1234-056.
 
-    Any other value in the sample shows that they are none. A later one, such as 2025-52, must keep its place.
+    A sampled value that is not a time proves that they are codes. If such a value (2025-52) occurs beyond the sample,
+    it must still sort correctly.
     """
     return sample.is_iso and not re.match(_FULL_DATE, sample.first)
 
 
 def _has_order(sample: ColumnSample, name: str) -> bool:
-    """Whether the order of day and month is known, or not needed. If it is open, a note says so."""
+    """Whether the day/month order is known or not needed. Prints a note if it is ambiguous."""
     if sample.numeric and not sample.order:
         _tell(sample, f"times are compared as text: {sample.question(name, sample.option(sample.kind, 'ORDER'))}")
         return False
@@ -211,11 +217,11 @@ def _has_order(sample: ColumnSample, name: str) -> bool:
 
 
 def _parsed(sample: ColumnSample, name: str) -> Call:
-    """Returns the times of a column. A note tells of them, unless they are in ISO 8601."""
-    if sample.is_iso:  # a time of day may follow after the sample
+    """Returns the call that parses column ``name`` as times, and prints a note unless they are in ISO 8601."""
+    if sample.is_iso:  # values beyond the sample may have a time of day
         return time_of_text(Col(name), "timestamp", "")
-    how = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
-    _tell(sample, f"column {name!r} is compared as {sample.kind}s{how}: {sample.option('string')} compares text")
+    order_hint = f", with the {ORDERS[sample.order]} first as in {sample.shown[-1]!r}" if sample.order else ""
+    _tell(sample, f"column {name!r} is compared as {sample.kind}s{order_hint}: {sample.option('string')} compares text")
     return time_of_text(Col(name), sample.kind, sample.order)
 
 
@@ -225,19 +231,19 @@ def begins_with_time(rows: Node, name: str) -> bool:
     return bool(first) and is_time(first)
 
 
-def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Expression:
-    """Returns an expression in which text columns are read by their formats, where it converts or compares times.
+def fit_times(rows: Node, expression: Expression, text_names: Container[str]) -> Expression:
+    """Returns the expression with text columns parsed in their detected format where it converts or compares times.
 
     Args:
-        strings: the names of its text columns.
+        text_names: the names of the text columns in the expression.
 
     Raises:
-        UsageError: as of :func:`detected_format`.
+        UsageError: the day/month order of a column is ambiguous.
     """
-    changed: list[Call] = []
+    replacements: list[Call] = []
 
-    def is_text(one: Expression) -> bool:
-        return isinstance(one, Col) and one.name in strings
+    def is_text(operand: Expression) -> bool:
+        return isinstance(operand, Col) and operand.name in text_names
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         first = arguments[0]
@@ -249,7 +255,7 @@ def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Ex
         elif call.operation.startswith("dt.") and isinstance(first, Col) and is_text(first):
             replacement = _with_order(rows, call.operation, first, arguments[1:])
         elif call.operation in ("less", "equal") and any(map(is_text, arguments)):
-            replacement = _compared(rows, call.operation, arguments, [is_text(one) for one in arguments])
+            replacement = _compared(rows, call.operation, arguments, [is_text(operand) for operand in arguments])
         elif call.operation in ("less", "equal") and rows.is_bounded:
             replacement = _compared_choice(rows, call.operation, arguments)
         elif call.operation in ("math.least", "math.greatest") and rows.is_bounded:
@@ -257,15 +263,15 @@ def fit_times(rows: Node, expression: Expression, strings: Container[str]) -> Ex
         elif call.operation == IS_IN and isinstance(first, Col) and is_text(first):
             replacement = _looked_up(rows, first, arguments[1])
         if replacement is not None:
-            changed.append(replacement)
+            replacements.append(replacement)
         return replacement or Call(call.operation, tuple(arguments))
 
-    fitted = fold(expression, lambda leaf: leaf, of_call)
-    return compact(fitted) if changed else expression
+    coerced = fold(expression, lambda leaf: leaf, of_call)
+    return compact(coerced) if replacements else expression
 
 
 def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Expression]) -> Call | None:
-    """Returns an operation of ``dt`` that reads a text column in its order of day and month; None if it needs none."""
+    """Returns a ``dt`` call that parses its text column in the detected day/month order, or None if none is needed."""
     parses = operation in ("dt.to_datetime", "dt.to_date")
     if operation in ("dt.from_epoch", "dt.of_digits") or (parses and options[0] != Lit("")):
         return None
@@ -277,7 +283,7 @@ def _with_order(rows: Node, operation: str, text: Col, options: Sequence[Express
 
 
 def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts: Sequence[bool]) -> Call | None:
-    """Returns a comparison of times in place of one with a text column; None if that is right as it is."""
+    """Rewrites a comparison involving a text column to compare times. Returns None if it needs no change."""
     column, other = sides if are_texts[0] else sides[::-1]
     assert isinstance(column, Col)
     is_typed = _is_typed_time(rows, other)
@@ -295,14 +301,14 @@ def _compared(rows: Node, operation: str, sides: Sequence[Expression], are_texts
         times = _parsed(sample, column.name)
         if isinstance(other, Col) and not is_typed:
             return _compared_columns(rows, operation, column, times, other)
-    compared = Call(operation, (times, other) if are_texts[0] else (other, times))
-    return Call("and", (compared, _is_time_or_null(times))) if operation == "equal" and not is_typed else compared
+    comparison = Call(operation, (times, other) if are_texts[0] else (other, times))
+    return Call("and", (comparison, _is_time_or_null(times))) if operation == "equal" and not is_typed else comparison
 
 
 def _compared_columns(rows: Node, operation: str, left: Col, left_times: Call, right: Col) -> Call:
-    """Returns a comparison of two text columns of times. Their texts decide what parsing cannot."""
+    """Returns a comparison of two text columns as times, falling back to their text where parsing cannot decide."""
     times = (left_times, time_of_text(right, "timestamp", detected_format(rows, right.name)))
-    if operation == "equal":  # so equal markers are equal, and differ from times
+    if operation == "equal":  # equal markers such as NA match each other, but no time
         return Call("choose", (Call("equal", times), Lit(True), Call("equal", (left, right))))
     if _have_nanoseconds(rows, left.name, right.name):
         return Call("choose", (Call("equal", times), Call("less", (left, right)), Call("less", times)))
@@ -310,13 +316,16 @@ def _compared_columns(rows: Node, operation: str, left: Col, left_times: Call, r
 
 
 def _have_nanoseconds(rows: Node, left: str, right: str) -> bool:
-    """Whether two columns have digits that parsing drops, and are spelled so alike that their texts show these."""
+    """Whether two time columns have nanoseconds, which parsing drops, in spellings that can be compared as text."""
     left_time, right_time = [sample_of(origins_of(rows, name)).first for name in (left, right)]
     return re.search(_NANOSECONDS, left_time) is not None and _have_one_form(left_time, right_time)
 
 
 def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) -> Call | None:
-    """Does the same for a ``when`` or ``coalesce`` of such columns that is compared with a time."""
+    """Rewrites a comparison of a time literal with a ``when`` or ``coalesce`` of text columns to compare times.
+
+    Returns None if the comparison has another form.
+    """
     is_first = not isinstance(sides[0], Lit)
     choice, literal = sides if is_first else sides[::-1]
     if not isinstance(choice, Call) or not isinstance(literal, Lit):
@@ -330,8 +339,9 @@ def _compared_choice(rows: Node, operation: str, sides: Sequence[Expression]) ->
 
 
 def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Expression) -> Call | None:
-    """Returns the text of the earlier or the later of two times in text; None for other values."""
-    # The left value may be the extreme of many columns, so it is looked at last, and keeps its sort key.
+    """Returns an expression for the earlier or later of two time strings, or None if the operands are not such."""
+    # The left operand may be a nested minimum or maximum of many columns, so it is examined last and keeps its sort
+    # key.
     right_key = _sortable_value(rows, right, beside=left)
     left_key = None if right_key is None else _sortable_value(rows, left, beside=right)
     if left_key is None or right_key is None:
@@ -340,7 +350,10 @@ def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Express
 
 
 def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expression | None:
-    """Does what :func:`sortable_text` does for an expression. A literal needs a column of times beside it."""
+    """Returns a time string expression prefixed with a chronological sort key, or None for other values.
+
+    A literal qualifies only if ``beside``, the other operand, is a column of times.
+    """
     if isinstance(value, Call) and value.operation == "split_part" and value.arguments[1] == Lit(SORT_KEY_END):
         return value.arguments[0]
     times = _times_of_texts(rows, value)
@@ -351,7 +364,7 @@ def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expres
 
 
 def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
-    """Returns the timestamps in a text column of times, or in a choice among such columns; None for other values."""
+    """Returns the call that parses a text column of times, or a choice among such columns; None for other values."""
     value = evaluate(schema_of(rows) or NO_COLUMNS, texts)
     origins = text_columns(value.lineage.origins) if value.type == "string" else []
     sample = _sample_of_origins(origins)
@@ -361,8 +374,8 @@ def _times_of_texts(rows: Node, texts: Expression) -> Call | None:
 
 
 def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
-    """Does the same for ``is_in``."""
-    if _sample_of_times(rows, column.name) is None and rows.is_bounded:  # so a long list need not be decoded
+    """Rewrites ``is_in`` on a text column to compare times. Returns None if it needs no change."""
+    if _sample_of_times(rows, column.name) is None and rows.is_bounded:  # avoids decoding a long list
         return None
     literals = literals_of(values)
     texts = [literal.value for literal in literals if isinstance(literal.value, str) and not literal.kind]
@@ -381,6 +394,7 @@ def _looked_up(rows: Node, column: Col, values: Expression) -> Call | None:
 
 
 def _is_typed_time(rows: Node, value: Expression) -> bool:
+    """Whether an expression has the type date or timestamp, as opposed to holding times as text."""
     if isinstance(value, Call):
         return value.operation.partition("_")[2] in TIMES or value.operation in _TO_TIME
     if isinstance(value, Lit):
@@ -390,7 +404,7 @@ def _is_typed_time(rows: Node, value: Expression) -> bool:
 
 
 def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
-    """Whether a text column of times and another text column are compared as they are."""
+    """Whether a text column of times is compared with another text column without parsing either."""
     sample = _sample_of_times(rows, other.name)
     if sample is None or (operation == "equal" and _have_nanoseconds(rows, times.name, other.name)):
         return True
@@ -399,13 +413,13 @@ def _are_alike(rows: Node, operation: str, times: Col, other: Col) -> bool:
 
 
 def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equality: bool) -> Call | None:
-    """Returns the times of a text column that is compared with some texts; None if it is compared as text."""
+    """Returns the call that parses a text column for comparison with string literals, or None to compare as text."""
     if not all(map(is_time, texts)):
         return None
     sample = _sample_of_times(rows, name)
     origins = origins_of(rows, name)
     if sample is None:
-        # A stream must have the same steps at each start, also if its input is empty then.
+        # A stream must have the same steps at every start, even if its input is empty then.
         is_inferred = bool(origins) and all(column.guessed for _, column in origins)
         are_iso = all(re.match(_FULL_DATE, text) for text in texts)
         if is_inferred and are_iso and not first_text(rows, name) and not sample_of(origins).others:
@@ -413,19 +427,19 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
         if are_iso and re.match(_FULL_DATE, first := first_text(rows, name)):
             remedy = f"col({name!r}).timestamp(format=...) reads them"
             other = sample_of(origins).other or first
-            text = f"column {name!r} is compared as text, because {other!r} is no time in a known spelling: {remedy}"
+            text = f"column {name!r} is compared as text, because {other!r} is not a time in a known spelling: {remedy}"
             _tell(sample_of(origins), text)
         return None
     if sample.is_iso:
         if all(re.search(_NANOSECONDS, text) and _have_one_form(text, sample.first) for text in texts) and texts:
             return None  # parsing would drop the nanoseconds
-        # All names of folders are known, and a store lists fewer objects for a comparison of texts.
+        # All values of a partition column are known, and a text comparison lets an object store list fewer objects.
         is_known = all(column.in_path for _, column in origins) or _may_be_codes(sample)
         spellings = spellings_in(rows, name) if is_known else set()
         if spellings and are_uniform(spellings | set(map(spelling_of, texts))):
             return None
     elif is_equality and sample.numeric and not sample.order and not any(map(sorts_as_text, texts)):
-        return None  # equal texts are equal times in any order
+        return None  # equal strings are equal times in any day/month order
     if not _has_order(sample, name):
         return None
     if offset_of(sample.first).strip("+-0") and not all(map(offset_of, texts)):
@@ -444,16 +458,20 @@ def _have_one_form(time: str, other: str) -> bool:
 
 
 def _time_literal(text: str, name: str, times: Call, *, is_stream: bool) -> Expression:
-    """Returns what a text becomes in a comparison with the times of a column. A stream's step keeps the text."""
+    """Returns the expression for a string literal that is compared with the parsed column ``times``.
+
+    A batch job parses the literal now. A stream keeps the original string in its step.
+    """
     literal = _read_literal(text, name, times)
     if not is_stream:
         return literal
     if read_time("timestamp", text.encode(), b"") is not None:
-        return Lit(text)  # which typing converts
+        return Lit(text)  # converted later, when the expression is typed
     return time_of_text(Lit(text), literal.kind, _order_of_literal(text, times))
 
 
 def _read_literal(text: str, name: str, times: Call) -> Lit:
+    """Parses a string into a time literal, in the day/month order of the parsed column ``times``."""
     data = text.encode(errors="replace")
     order = _order_of_literal(text, times).encode()
     time = read_time("date", data, order) or read_time("timestamp", data, order)
@@ -463,7 +481,7 @@ def _read_literal(text: str, name: str, times: Call) -> Lit:
 
 
 def _order_of_literal(text: str, times: Call) -> str:
-    """Returns the order of day and month that the column has, or else the only one that fits the text."""
+    """Returns the day/month order of the parsed column, or else the only order that fits ``text``, or ""."""
     for argument in times.arguments[1:]:
         if isinstance(argument, Lit):
             return str(argument.value)
@@ -472,12 +490,18 @@ def _order_of_literal(text: str, times: Call) -> str:
 
 
 def _is_time_or_null(times: Call) -> Call:
-    """Returns a condition that makes an equality false, and not null, for a text that is no time."""
+    """Returns a guard that makes an equality false, instead of null, when the text does not parse as a time."""
     return Call("or", (Call("not", (Call("is_null", (times,)),)), Call("is_null", times.arguments[:1])))
 
 
 def as_compared_before(expression: Expression, steps: str) -> Expression:
-    """Returns an expression that compares texts where the steps of a stream did, which an earlier release began."""
+    """Returns the expression with time comparisons reverted to text comparisons where a saved stream has those.
+
+    This lets a stream that an earlier release started resume unchanged.
+
+    Args:
+        steps: the text of the stream's saved plan.
+    """
 
     def text_of(value: Expression) -> Expression:
         is_parsed = isinstance(value, Call) and value.operation.partition("_")[2] in TIMES
@@ -490,7 +514,7 @@ def as_compared_before(expression: Expression, steps: str) -> Expression:
             plain = Call(call.operation, tuple(map(text_of, arguments)))
         elif call.operation == "choose" and arguments[1:] == [Lit(True), arguments[0]]:  # see _compared_columns()
             plain = arguments[0]
-        elif call.operation == "choose" and arguments[1] == arguments[2]:  # the same, with nanoseconds
+        elif call.operation == "choose" and arguments[1] == arguments[2]:  # from _compared_columns(), with nanoseconds
             plain = arguments[1]
         elif call.operation == "and" and isinstance(test := call.arguments[0], Call):
             guards = [_is_time_or_null(side) for side in test.arguments if isinstance(side, Call)]
@@ -509,6 +533,7 @@ def _column_of(rows: Node, name: str) -> Column | None:
 
 
 def _order(name: str, sample: ColumnSample, option: str) -> str:
+    """Returns the sample's day/month order and prints a note about it. Raises UsageError if it is ambiguous."""
     if sample.is_open:
         raise UsageError(sample.question(name, option))
     if sample.order:
@@ -518,6 +543,7 @@ def _order(name: str, sample: ColumnSample, option: str) -> str:
 
 
 def _tell(sample: ColumnSample, text: str) -> None:
+    """Prints a note, unless it has already been printed for this sample."""
     if text not in sample.told:
         sample.told.append(text)
         note(text)

@@ -1,7 +1,7 @@
 """Applies the time zone of a logical type to the operations and windows that read a clock or a calendar.
 
-The values of timestamps are always in UTC. A zone from ``convert_time_zone`` makes these operations use local times. A
-zone that a file has stored does not, because released programs get UTC; a note says so.
+Timestamps are always stored in UTC. A zone set by ``convert_time_zone`` makes these operations use local time. A zone
+from a file's metadata does not, because earlier releases used UTC; a note is printed instead.
 """
 
 from __future__ import annotations
@@ -39,14 +39,14 @@ _READS_CLOCK = (
 )
 _SAME_IN_ALL_ZONES = ("second", "dt.millisecond", "dt.microsecond", "dt.nanosecond")
 _MOVES_CLOCK = ("dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end")
-_OFFSET_STEP = 15 * UNITS["m"]  # today's offsets from UTC are multiples of it
+_OFFSET_STEP = 15 * UNITS["m"]  # all current UTC offsets are multiples of this
 
 
 def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | None:
-    """Returns what replaces a call whose first argument may have a zone; None if the call is right as it is.
+    """Rewrites a call to respect the time zone of its first argument. Returns None if it needs no change.
 
     Raises:
-        UsageError: a format has the offset of the zone.
+        UsageError: a ``to_string`` format asks for the zone's UTC offset.
     """
     times, *options = arguments
     option = str(literal_in(options[0])) if options else ""
@@ -63,7 +63,7 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
         raise UsageError(f"to_string({option!r}) cannot write the offset of {zone}: use a format without a zone")
     if operation in _READS_CLOCK:
         return apply(operation, _local_times(times), *options)
-    # The plan names the zone of "24h" too, for the streams of earlier releases; see with_begun_periods().
+    # The plan includes the zone even for "24h", to match streams started by earlier releases; see with_begun_periods().
     is_whole_days = operation == "dt.offset_by" and not parse_period(option, "by").length % DAY
     if operation in _MOVES_CLOCK and (is_whole_days or _depends_on_zone(operation, option)):
         return apply("dt.in_zone", apply("dt.move_in_zone", times, zone, operation, option), zone)
@@ -71,7 +71,7 @@ def fit_zone(rows: Node, operation: str, arguments: Sequence[Value]) -> Value | 
 
 
 def check_compared_days(rows: Node, operands: Sequence[Value]) -> None:
-    """Prints a note if times with a stored zone are compared with a date, which then begins at midnight of UTC."""
+    """Prints a note if timestamps stored with a time zone are compared with a date, which means midnight UTC."""
     for times, other in (operands, operands[::-1]):
         is_date = other.type == "date" or re.fullmatch(r"\d{4}-\d\d-\d\d", str(literal_in(other)))
         if times.logical.is_zone_ignored and is_date:
@@ -85,12 +85,15 @@ def check_compared_days(rows: Node, operands: Sequence[Value]) -> None:
 
 
 def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling | Sliding | Sessions:
-    """Returns windows of calendar days in the zone of the event times of some rows, unless they have their own."""
+    """Returns the windows, aligned to the event time's zone if they are calendar days without a zone of their own.
+
+    Prints a note if the zone matters but is not applied.
+    """
     logical = (schema_of(rows) or NO_COLUMNS).logical_type(TIMES[0])
     if not logical.zone or isinstance(windows, Sessions) or (isinstance(windows, Tumbling) and windows.zone):
         return windows
     slide = period_of(windows.every if isinstance(windows, Sliding) else windows.size)
-    if slide.length and UNITS["h"] % slide.length == 0:  # an hour or less is no length of the calendar
+    if slide.length and UNITS["h"] % slide.length == 0:  # windows of an hour or less do not depend on the calendar
         return windows
     takes_zone = isinstance(windows, Tumbling) and not slide.length % DAY and not _fixed_offset(logical.zone)
     if takes_zone and not logical.is_zone_ignored:
@@ -99,25 +102,25 @@ def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling 
         remedy = f"write zone={logical.zone!r} for local days, or zone='UTC' to keep these"
     else:
         remedy = f"for local times, apply {_conversion_to(logical.zone, is_naive=True)} before with_time()"
-    note_once(rows, f"{windows!r} begins its windows by UTC, although the times have the zone {logical.zone}: {remedy}")
+    note_once(rows, f"{windows!r} aligns its windows to UTC, although the times have the zone {logical.zone}: {remedy}")
     return windows
 
 
 def _depends_on_zone(operation: str, option: str) -> bool:
-    """Whether the result of an operation is another for local times than for UTC."""
+    """Whether an operation gives different results in local time and in UTC."""
     if operation == "dt.offset_by":  # days and months follow the calendar, and hours do not
         period = parse_period(option, "by")
         return bool(period.months or period.days)
     if operation in ("dt.truncate", "dt.round"):
         period = parse_period(option, "every")
         return bool(period.months or _OFFSET_STEP % period.length)
-    if operation == "dt.to_string":  # a text with its offset names the same moment
+    if operation == "dt.to_string":  # a string with an offset denotes the same instant in any zone
         return not has_zone(option)
     return operation in (*_READS_CLOCK, *_MOVES_CLOCK) and operation not in _SAME_IN_ALL_ZONES
 
 
 def _moments(times: Value) -> Value:
-    """Returns times without a ``convert_time_zone`` that directly precedes the next operation."""
+    """Returns the value with its outermost call removed if that is a ``convert_time_zone``."""
     call = times.expression
     if isinstance(call, Call) and call.operation == "dt.in_zone":
         return times._replace(expression=call.arguments[0])
@@ -140,13 +143,16 @@ def _note_ignored_zone(rows: Node, operation: str, arguments: Sequence[Value]) -
 
 
 def _conversion_to(zone: str, *, is_naive: bool) -> str:
-    """Returns the calls that give the local times of a zone; if ``is_naive``, without the zone."""
+    """Returns, for a message, the API calls that convert to local time, also dropping the zone if ``is_naive``."""
     if offset := _fixed_offset(zone):
         return f".dt.convert_time_zone('UTC').dt.offset_by({offset!r})"
     return f".dt.convert_time_zone({zone!r})" + (".dt.replace_time_zone(None)" if is_naive else "")
 
 
 def _fixed_offset(zone: str) -> str:
-    """Returns a zone such as ``+05:30``, which the time zone database lacks, as a duration; empty for a named one."""
+    """Returns a fixed-offset zone such as ``+05:30`` as a duration string, or "" for a named zone.
+
+    The time zone database has no entries for fixed offsets.
+    """
     match = re.fullmatch(r"([-+])(\d\d):?(\d\d)?", zone)
     return "" if match is None else f"{match[1].strip('+')}{int(match[2])}h{int(match[3] or 0)}m"

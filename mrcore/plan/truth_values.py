@@ -1,7 +1,7 @@
-"""Prints a note where text is compared in which truth values have different spellings, such as ``true`` and ``True``.
+"""Warns when booleans are compared as text but are spelled differently, such as ``true`` and ``True``.
 
-Such a column of a CSV file is text, so that a copy has what the file had. Its first value shows whether it may have
-truth values, and only then are the other files sampled.
+A boolean column of a CSV file is read as text, so that a copy reproduces the file exactly. Its first value shows
+whether it may hold booleans, and only then are the other files sampled.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node, Table
 
 _TRUE_OF = {"true": "true", "false": "true", "t": "t", "f": "t"}
-_SET_LETTERS_MAX = 200  # a longer set of is_in() has other values too, and is not worth parsing
+_SET_LETTERS_MAX = 200  # an is_in() set with longer text has non-boolean values, and is not worth parsing
 
 
 def check_comparison(rows: Node, operands: Sequence[Value]) -> None:
-    """Checks a comparison of two texts, or an ``is_in``."""
+    """Prints a note if a text comparison or ``is_in`` mixes different spellings of booleans."""
     literals = [operand.expression for operand in operands if isinstance(operand.expression, Lit)]
     if not literals:
         if operands[1].type == "string":
@@ -35,24 +35,25 @@ def check_comparison(rows: Node, operands: Sequence[Value]) -> None:
     literal = literals[0]
     if literal.kind.startswith(SET) and len(str(literal.value)) <= _SET_LETTERS_MAX:
         literals = literals_of(literal)
-    wanted = _spellings([str(literal.value) for literal in literals if isinstance(literal.value, str)])
+    literal_spellings = _spellings([str(literal.value) for literal in literals if isinstance(literal.value, str)])
     values = operands[1] if isinstance(operands[0].expression, Lit) else operands[0]
-    for table, column in _guessed_columns(values, all_files=True) if wanted else ():
+    for table, column in _guessed_columns(values, all_files=True) if literal_spellings else ():
         for spelling, example in _spellings_in(table, column, all_files=True).items():
-            if spelling not in wanted:
+            if spelling not in literal_spellings:
                 note_once(
                     rows,
                     f"{show(values.expression)} is text, so its {example!r} differs from "
-                    f"{wanted[min(wanted)]!r} and the like: apply cast(bool) to it, and compare it with True or False",
+                    f"{literal_spellings[min(literal_spellings)]!r} and the like: apply cast(bool) to it, and "
+                    "compare it with True or False",
                 )
                 return
 
 
 def check_columns(rows: Node, columns: Sequence[Value], *, all_files: bool) -> None:
-    """Checks text columns whose values meet in a comparison, a join or a union.
+    """Prints a note if text columns that are compared, joined or concatenated spell booleans differently.
 
     Args:
-        all_files: sample every origin and its files, and not only the first. A chain of unions cannot afford that.
+        all_files: sample every origin and its files, instead of only the first. That is too slow for a chain of unions.
     """
     origins = [_guessed_columns(values, all_files=all_files) for values in columns]
     if sum(map(bool, origins)) < 2:
@@ -64,7 +65,7 @@ def check_columns(rows: Node, columns: Sequence[Value], *, all_files: bool) -> N
             if spellings := _spellings_in(table, column, all_files=all_files):
                 examples = spellings | examples
                 names[column.name] = None
-        if not examples and all_files:  # nothing that this side has can match a truth value of the other
+        if not examples and all_files:  # this side has no booleans, so their spelling is irrelevant
             return
     if len(examples) > 1:
         types = ", ".join([f"{name!r}: bool" for name in names])
@@ -77,29 +78,30 @@ def check_columns(rows: Node, columns: Sequence[Value], *, all_files: bool) -> N
 
 
 def _guessed_columns(values: Value, *, all_files: bool) -> list[tuple[Table, Column]]:
-    """Returns the text columns of files from which values come, unless the user has stated that they are text."""
+    """Returns the source text columns of ``values``, except those that the user declared as text."""
     origins = values.lineage.origins[:FILES_MAX] if all_files else [values.lineage.first]
     return [(table, column) for table, column in text_columns(origins) if column.guessed]
 
 
 def _spellings_in(table: Table, column: Column, *, all_files: bool) -> dict[str, str]:
+    """Returns the spellings of booleans in a column, each with an example, or ``{}`` if it holds other text."""
     spellings = _spellings([first_text_in(table, column) or ""])
     if not spellings or not all_files:
         return spellings
-    sampled = _sampled_spellings(table)
-    if column.name not in sampled:
-        sampled[column.name] = _spellings(first_texts_of_files(table, column))
-    return sampled[column.name]
+    cache = _sampled_spellings(table)
+    if column.name not in cache:
+        cache[column.name] = _spellings(first_texts_of_files(table, column))
+    return cache[column.name]
 
 
 @cached_in_nodes(lambda node: ())
 def _sampled_spellings(table: Node) -> dict[str, dict[str, str]]:
-    """Returns the spellings in those columns of a table that were sampled so far."""
+    """Returns the table's mutable cache of boolean spellings, by column name."""
     return {}
 
 
 def _spellings(texts: Iterable[str]) -> dict[str, str]:
-    """Returns an example for each spelling of truth values, by how it spells true; nothing if a text is none."""
+    """Returns an example of each boolean spelling, keyed by how it spells true; ``{}`` if any text is not a boolean."""
     examples: dict[str, str] = {}
     for text in texts:
         true = _TRUE_OF.get(text.lower())

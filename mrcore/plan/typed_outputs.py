@@ -1,6 +1,6 @@
-"""Gives typed outputs, such as Parquet and PostgreSQL, numbers and nulls in place of text like ``9, NA, 100``.
+"""Converts numeric text such as ``9, NA, 100`` to numbers and nulls for typed outputs like Parquet and PostgreSQL.
 
-See :mod:`mrcore.plan.text_numbers` for such columns. Outputs of text keep the markers.
+See :mod:`mrcore.plan.text_numbers` for such columns. Text outputs keep the missing-value markers.
 """
 
 from __future__ import annotations
@@ -27,50 +27,51 @@ _NAMES_SHOWN = 5
 def with_numbers(
     rows: Node, columns: Sequence[Column], keys: Container[str] = (), *, is_delivered: bool = False
 ) -> tuple[Node, tuple[Column, ...]]:
-    """Returns the rows and the columns that a typed output gets. A note names the columns that become numbers.
+    """Returns the plan and columns for a typed output, with numeric text parsed. A note names the parsed columns.
 
     Args:
-        keys: columns that identify rows in the output. They keep their text, because null identifies nothing.
-        is_delivered: the program gets rows while the job runs.
+        keys: the columns that identify rows in the output. They stay text, because null cannot identify a row.
+        is_delivered: the program receives rows while the job is still running.
     """
     schema = schema_of(rows) or NO_COLUMNS
     typed_columns = []
-    parsed: dict[str, Call] = {}
+    parse_calls: dict[str, Call] = {}
     sparse = with_later_numbers(schema, [column.name for column in columns])
-    kinds = {column.name: output_type_of(schema, column.name) for column in columns}
-    numeric = [name for name, kind in kinds.items() if kind in NUMBERS and name not in keys]
-    if numeric and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
-        # Such a job is not started again after a value that does not fit; see mrcore.runtime.misfits.
-        kinds |= output_types_of_all_rows(schema, numeric)
+    output_types = {column.name: output_type_of(schema, column.name) for column in columns}
+    numeric_names = [name for name, kind in output_types.items() if kind in NUMBERS and name not in keys]
+    if numeric_names and (is_delivered or any(isinstance(node, Apply | RowBatches) for node in walk(rows))):
+        # Such a job is not restarted after a value of the wrong type, so read ahead; see mrcore.runtime.misfits.
+        output_types |= output_types_of_all_rows(schema, numeric_names)
     for column in columns:
         if column.name in sparse:
             column = replace(sparse[column.name], arrow=column.arrow)
-        kind = kinds[column.name]
+        kind = output_types[column.name]
         if kind in NUMBERS and column.name not in keys:
-            parsed[column.name] = Call(f"strict_{kind}", (without_separators(column),))
+            parse_calls[column.name] = Call(f"strict_{kind}", (without_separators(column),))
             typed_columns.append(Column(column.name, kind, arrow=column.arrow))
         else:
             typed_columns.append(replace(column, output_type=kind if kind == "string" else ""))
-    if not parsed:
+    if not parse_calls:
         return rows, tuple(typed_columns)
-    _tell_of_numbers(rows, [sparse.get(name) or schema[name] for name in parsed])
-    return Select(rows, tuple(parsed.items()), keeps=True), tuple(typed_columns)
+    _tell_of_numbers(rows, [sparse.get(name) or schema[name] for name in parse_calls])
+    return Select(rows, tuple(parse_calls.items()), keeps=True), tuple(typed_columns)
 
 
 def writing_numbers(end: Write) -> Write:
-    """Does the same for the end that writes Parquet or Arrow. The names of its folders keep their text."""
+    """Returns a Parquet or Arrow sink that writes numeric text as numbers. Partition columns stay text."""
     rows, columns = with_numbers(end.input, end.columns)
     return replace(end, input=rows, columns=columns)
 
 
 def is_output_step(node: Node) -> bool:
-    """Whether :func:`with_numbers` has added a step."""
+    """Whether a node is the parsing step that :func:`with_numbers` adds."""
     return isinstance(node, Select) and any(
         isinstance(value, Call) and value.operation in STRICT_PARSES for _, value in node.columns
     )
 
 
 def _tell_of_numbers(rows: Node, columns: Sequence[Column]) -> None:
+    """Prints a note that these text columns are written as numbers."""
     from mrcore.formats.schemas.time_formats import type_option
 
     first, *others = columns

@@ -1,4 +1,4 @@
-"""Unions of rows: columns of the same names get the same types and order, so that the rows are of one table."""
+"""Plans unions of rows: gives the branches the same column types and order, so that they form one table."""
 
 from __future__ import annotations
 
@@ -19,55 +19,64 @@ if TYPE_CHECKING:
 
 
 def union_of(branches: Sequence[Node]) -> Union:
-    """Returns the union of branches, with steps that give their rows the same columns, where that can be.
+    """Returns the union of the branches, converted to a common schema where possible.
 
-    An int becomes a float if another branch has floats in its column. Otherwise 2 and 2.0 would be two groups. Rows of
-    other columns, and of types that do not go together, stay as they are; :func:`difference` names them.
+    An int column becomes float if another branch has floats in it; otherwise 2 and 2.0 would form two groups. Branches
+    with different columns or incompatible types are left unchanged, and :func:`difference` explains the mismatch.
     """
     branches = fit_branches(fit_units(branches))
     return Union(_alike(branches, [columns_of(branch) for branch in branches]))
 
 
-def _alike(branches: Sequence[Node], found: Sequence[tuple[Column, ...] | None]) -> tuple[Node, ...]:
-    first = found[0]
+def _alike(branches: Sequence[Node], branch_columns: Sequence[tuple[Column, ...] | None]) -> tuple[Node, ...]:
+    """Returns the branches converted to common types and column order, or unchanged if they are incompatible."""
+    first = branch_columns[0]
     if first is None:
         return tuple(branches)
-    kinds = {one.name: one.type for one in first}
-    made = []
-    for columns in found:
-        if columns is None or {one.name for one in columns} != kinds.keys():
+    common_types = {column.name: column.type for column in first}
+    new_branches = []
+    for columns in branch_columns:
+        if columns is None or {column.name for column in columns} != common_types.keys():
             return tuple(branches)
-        kinds = {one.name: common([kinds[one.name], one.type]) or "" for one in columns}
-    if not all(kinds.values()):
+        common_types = {column.name: common([common_types[column.name], column.type]) or "" for column in columns}
+    if not all(common_types.values()):
         return tuple(branches)
-    for branch, columns in zip(branches, found, strict=True):
-        types = {one.name: one.type for one in columns or ()}
-        new = {one.name: converted(Col(one.name), types[one.name], kinds[one.name]) for one in first}
-        if [*types] != [*new] and has_all_columns(branch):  # else the step would leave out the others
-            branch = Select(branch, tuple(new.items()))
-        elif changed := tuple([(name, one) for name, one in new.items() if types[name] != kinds[name]]):
-            branch = Select(branch, changed, True)
-        made.append(branch)
-    return tuple(made)
+    for branch, columns in zip(branches, branch_columns, strict=True):
+        types = {column.name: column.type for column in columns or ()}
+        projection = {
+            column.name: converted(Col(column.name), types[column.name], common_types[column.name]) for column in first
+        }
+        if [*types] != [*projection] and has_all_columns(branch):  # reordering would drop any unknown columns
+            branch = Select(branch, tuple(projection.items()))
+        elif conversions := tuple(
+            [(name, value) for name, value in projection.items() if types[name] != common_types[name]]
+        ):
+            branch = Select(branch, conversions, True)
+        new_branches.append(branch)
+    return tuple(new_branches)
 
 
 def check_one_schema(method: str, rows: Node) -> None:
-    """Refuses a union of rows with different columns, which a method would otherwise take for text or for objects."""
+    """Raises UsageError for a union of different schemas, which ``method`` would mistake for text or objects."""
     if columns_of(rows) is None and (reason := difference(rows)):
         raise UsageError(f"{method}() needs rows with one schema: {reason}")
 
 
 def difference(node: Node) -> str:
-    """Returns why the rows of a union have no known columns, as the end of a message; empty if that is not why."""
-    maker = maker_of(node)
-    found = [columns_of(branch) for branch in maker.branches] if isinstance(maker, Union) else []
-    known = [{one.name: one.type for one in columns} for columns in found if columns is not None]
-    if len(known) < max(len(found), 2):
+    """Returns message text on why the branches of a union have no common schema, or "" if that is not the problem."""
+    producer = maker_of(node)
+    branch_columns = [columns_of(branch) for branch in producer.branches] if isinstance(producer, Union) else []
+    branch_types = [
+        {column.name: column.type for column in columns} for columns in branch_columns if columns is not None
+    ]
+    if len(branch_types) < max(len(branch_columns), 2):
         return ""
-    for other in known[1:]:
-        for name in {**known[0], **other}:
-            kinds = [types.get(name, "missing") for types in (known[0], other)]
-            if "missing" in kinds and any(one.name == name and one.in_path for some in found for one in some or ()):
+    for other in branch_types[1:]:
+        for name in {**branch_types[0], **other}:
+            kinds = [types.get(name, "missing") for types in (branch_types[0], other)]
+            if "missing" in kinds and any(
+                column.name == name and column.in_path for columns in branch_columns for column in columns or ()
+            ):
                 return f"column {name!r} is a partition column in one dataset: read it with hive_partitioning=False"
             if common(kinds) is None:
                 remedy = f"apply cast({{{name!r}: str}}) to each"

@@ -1,4 +1,4 @@
-"""What is known of rows after ``score()`` has added a column whose type only the job can tell: their names."""
+"""Finds the column names of rows after ``score()`` has added a column whose type is known only at run time."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ REMEDY = "if the model of score() returns numbers, annotate it with -> list[floa
 
 
 def scored_columns(plan: nodes.Node) -> list[str] | None:
-    """Returns the names of the columns and their fields, if only such scores keep a plan from having a schema."""
-    added: list[str] = []
-    while (known := fields_of(plan)) is None:
+    """Returns all column and field names if the plan lacks a schema only because of untyped scores, otherwise None."""
+    score_names: list[str] = []
+    while (columns := fields_of(plan)) is None:
         if not isinstance(plan, nodes.Curate | nodes.Where | nodes.Sample):
             return None
         if isinstance(plan, nodes.Curate):
-            added[:0] = dict(plan.step.new_columns)
+            score_names[:0] = dict(plan.step.new_columns)
         plan = plan.input
-    return [*[column.name for column in known], *added] if added else None
+    return [*[column.name for column in columns], *score_names] if score_names else None

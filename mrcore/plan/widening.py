@@ -1,10 +1,10 @@
-"""Schema widening: infers the columns of CSV and JSON again, from all rows, after the first MiB has proved too little.
+"""Schema widening: infers CSV and JSON columns again from all rows, when the first MiB proves unrepresentative.
 
-A job fails at a value that does not fit its inferred type, or at a key of JSON that is no column. Its caller then has
-each :class:`Inference` of the job read all rows, builds the plan again and runs it once more, so the result is that of
-``--infer-all``. The new columns cannot be swapped into the old plan, because each step has converted its expressions
-to the types of its input. Commands repeat their own code, and the API repeats the calls in
-:mod:`mrcore.dataflow.lineage`. Whether a job may be repeated is decided by :mod:`mrcore.runtime.misfits`.
+A job fails on a value that does not fit its inferred type, or on a JSON key that is not a column. The caller then has
+each :class:`Inference` of the job read all rows, rebuilds the plan and runs it once more, which gives the same result
+as ``--infer-all``. The new columns cannot be swapped into the old plan, because each step has coerced its expressions
+to the types of its input. CLI commands rerun their own code, and the API replays the calls recorded in
+:mod:`mrcore.dataflow.lineage`. :mod:`mrcore.runtime.misfits` decides whether a job may be rerun.
 """
 
 from __future__ import annotations
@@ -27,17 +27,17 @@ if TYPE_CHECKING:
 R = TypeVar("R")
 
 _CHANGES_SHOWN = 5
-_LONG_READ_BYTES = 256 << 20  # reading more takes seconds, so the user is told what mrcore waits for
+_LONG_READ_BYTES = 256 << 20  # reading more takes seconds, so a note explains the delay
 
 
 class Inference:
     """Infers the table of one reader, and remembers it so that it can be inferred again from all rows.
 
     Args:
-        infer: looks at the files of some paths.
+        infer: infers the schema of the files at the given paths and returns their table.
 
     Attributes:
-        tables: those that were inferred. Each filter on the partitions of a store has its own.
+        tables: the tables inferred so far, one for each partition filter on an object store.
     """
 
     def __init__(self, infer: Callable[[Paths], Table]) -> None:
@@ -47,13 +47,13 @@ class Inference:
         self.tables: list[Table] = []
 
     def from_sample(self, paths: Paths) -> Table:
-        """Returns the table of some paths, as their options say."""
+        """Infers the table of the paths with their own sampling options, records it and returns it."""
         with without_repeated_notes(self._notes):
             self.tables.append(self._infer(paths))
         return self.tables[-1]
 
     def from_all_rows(self, paths: Paths) -> Table:
-        """Returns the table that all rows of these paths give. Files are read only for the first call."""
+        """Returns the table inferred from all rows of the paths. Only the first call reads the files."""
         key = repr(paths.partition_filter)
         if key not in self._wide_tables:
             with without_repeated_notes(self._notes):
@@ -62,20 +62,20 @@ class Inference:
 
 
 def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Callable[[], R]) -> R:
-    """Infers tables from all rows and returns the result of a second run, if that may mend an error of the first.
+    """Infers the tables from all rows and returns the result of a second run, if that may fix ``error``.
 
     Args:
-        inferences: of the readers of the first run.
+        inferences: the schema inference of each reader in the first run.
         rerun: builds the plan with :meth:`Inference.from_all_rows`, and runs it.
 
     Raises:
-        MrcoreError: ``error`` if a second run is of no use or cannot be planned; otherwise that of the second run.
+        MrcoreError: ``error`` if a second run cannot help or cannot be planned; otherwise the second run's error.
     """
     inferred = [(inference, table) for inference in inferences for table in inference.tables]
     sampled = [(inference, table) for inference, table in inferred if options_of(table.paths).is_sampled]
     tables = [table for _, table in sampled]
-    is_of_planning = error._may_widen is None and isinstance(error, UsageError)
-    lacks_column = is_of_planning and any(_lacks_column(error, table) for table in tables)
+    is_planning_error = error._may_widen is None and isinstance(error, UsageError)
+    lacks_column = is_planning_error and any(_lacks_column(error, table) for table in tables)
     if not tables or not (error._may_widen or lacks_column):
         raise error
     if any(table.size is None for table in tables):  # a pipe cannot be read again
@@ -84,7 +84,7 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
     if sum(table.size or 0 for table in tables) > _LONG_READ_BYTES:
         note(f"reading all rows to infer the columns again, after this error: {str(error).partition(': write ')[0]}")
     changes: list[str] = []
-    notes: list[str] = []  # held back, so that a job that fails anyway ends with its error alone
+    notes: list[str] = []  # deferred, so that a job that fails again prints only its error
 
     def hold(text: str) -> str:
         notes.append(text)
@@ -101,7 +101,8 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
         result = rerun()
     except MrcoreError as second_error:
         notes.clear()
-        # The first error names the value that has made a column text. That says more than a refusal of the text.
+        # The first error names the value that turned a column into text, which is more useful than a type error about
+        # that text.
         column = re.search(r", column .*?: ", str(error))
         is_refusal = isinstance(second_error, UsageError) or (column is not None and column[0] in str(second_error))
         raise (error if error._may_widen and is_refusal else second_error) from None
@@ -113,7 +114,7 @@ def rerun_widened(error: MrcoreError, inferences: Sequence[Inference], rerun: Ca
 
 
 def _lacks_column(error: MrcoreError, table: Table) -> bool:
-    """Whether planning has refused a query for a key, or for a type, that later rows of a table may have."""
+    """Whether a planning error concerns a JSON key or a column type that rows beyond the sample may provide."""
     text = str(error)
     if isinstance(table.form, JsonLines) and re.search(r"no column|no such field", text):
         return True
@@ -122,11 +123,12 @@ def _lacks_column(error: MrcoreError, table: Table) -> bool:
 
 
 def _with_numbers(table: Table) -> set[str]:
+    """Returns the names of the columns and nested fields that hold numbers or numeric text."""
     return {column.name for column in (*table.columns, *table.inner) if column.type in NUMBERS or column.numbers}
 
 
 def _changes(old: Table, new: Table) -> Iterator[str]:
-    """Yields a phrase for each column that all rows have added, or have given another type."""
+    """Yields a description of each column that is new, or has a different type, in the table ``new``."""
     old_types = {column.name: (column.type, column.numbers) for column in (*old.columns, *old.inner)}
     for column in (*new.columns, *new.inner):
         if column.name not in old_types:
@@ -138,12 +140,13 @@ def _changes(old: Table, new: Table) -> Iterator[str]:
 
 
 def _summary(changes: Sequence[str]) -> str:
+    """Returns the note that explains why the job was rerun."""
     changes = list(dict.fromkeys(changes))
-    listed = "; ".join(changes[:_CHANGES_SHOWN])
+    details = "; ".join(changes[:_CHANGES_SHOWN])
     if len(changes) > _CHANGES_SHOWN:
-        listed += f"; and {len(changes) - _CHANGES_SHOWN:,} more"
+        details += f"; and {len(changes) - _CHANGES_SHOWN:,} more"
     return (
-        f"later rows differ from the sample{f' ({shown(listed)})' if listed else ''}, so the job was run again with "
+        f"later rows differ from the sample{f' ({shown(details)})' if details else ''}, so the job was run again with "
         "the types of all rows: --infer-all (infer_schema_length=None) infers them at once"
     )
 

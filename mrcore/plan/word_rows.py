@@ -1,4 +1,4 @@
-"""Words as rows: those of a column of documents, and their counts and indexes. All are plain operators on rows."""
+"""Plans words, word counts and inverted indexes over a column of documents, using ordinary row operators."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Documents(NamedTuple):
-    """Rows whose ``column`` is cut into keys. Each key makes a row, with the columns ``by`` of its document."""
+    """Rows whose text ``column`` is tokenized. Each token becomes a row, with its document's columns ``by``."""
 
     rows: Node
     column: str
@@ -27,57 +27,64 @@ class Documents(NamedTuple):
     keys: KeyExtraction
 
     def words(self) -> Node:
-        """Returns the rows of the keys."""
+        """Returns a plan with one row per token."""
         words = WORD.name, tokens_call(Col(self.column), self.keys)
-        listed = nodes.Select(self.rows, (*[(name, Col(name)) for name in self.by], words))
-        return explode(listed, (WORD.name,), empty_as_null=False, keep_nulls=False)
+        word_lists = nodes.Select(self.rows, (*[(name, Col(name)) for name in self.by], words))
+        return explode(word_lists, (WORD.name,), empty_as_null=False, keep_nulls=False)
 
 
 def documents_of(plan: Node) -> Documents | None:
-    """Returns the documents whose :meth:`Documents.words` a node is; None for other nodes."""
-    listed = plan.input if isinstance(plan, nodes.Explode) else None
-    if not isinstance(listed, nodes.Select):
+    """Returns the :class:`Documents` whose :meth:`Documents.words` built this node, or None for other nodes."""
+    word_lists = plan.input if isinstance(plan, nodes.Explode) else None
+    if not isinstance(word_lists, nodes.Select):
         return None
-    *by, (_, call) = listed.columns
+    *by, (_, call) = word_lists.columns
     if not isinstance(call, Call) or call.operation != TOKENS or not isinstance(text := call.arguments[0], Col):
         return None
-    keys = keys_of(*[one.value for one in call.arguments if isinstance(one, Lit)])
-    return Documents(listed.input, text.name, tuple([name for name, _ in by]), keys)
+    keys = keys_of(*[argument.value for argument in call.arguments if isinstance(argument, Lit)])
+    return Documents(word_lists.input, text.name, tuple([name for name, _ in by]), keys)
 
 
 def names_of(plan: Node) -> tuple[str, ...] | None:
-    """Returns the columns of rows that have words or lines; None for all other elements."""
+    """Returns the column names if the plan's rows are words or lines, otherwise None."""
     if (documents := documents_of(maker_of(plan))) is not None:
         return *documents.by, WORD.name
-    maker = maker_of(plan)
-    if isinstance(maker, nodes.GroupBy):  # which has names even if its input has no known types
-        names = (*(maker.shown or maker.by), *[one.name for one in maker.aggregates])
+    producer = maker_of(plan)
+    if isinstance(producer, nodes.GroupBy):  # its names are known even if its input types are not
+        names = (*(producer.shown or producer.by), *[aggregate.name for aggregate in producer.aggregates])
     else:
         names = tuple([column.name for column in columns_of(plan) or ()])
-    has_numbers = any(one.type in ("int", "float") for one in columns_of(plan) or ())
+    has_numbers = any(column.type in ("int", "float") for column in columns_of(plan) or ())
     if has_numbers and COUNT.name not in names:  # these may be counts under another name
         return None
     return names if WORD.name in names or "line" in names else None
 
 
-def counted(rows: Node, names: tuple[str, ...], least: int = 1) -> Node:
-    """Returns each distinct row once, sorted by ``names``, with the column ``count``.
+def counted(rows: Node, names: tuple[str, ...], min_count: int = 1) -> Node:
+    """Returns a plan with each distinct row and its ``count``, sorted by the columns ``names``.
 
     Raises:
-        UsageError: the rows have such a column.
+        UsageError: the rows already have a column named ``count``.
     """
     if COUNT.name in names:
         remedy = "add it up, as in group_by('word').agg(n=mr.sum('count')), or call size() for the number of rows"
         raise UsageError(f"the rows have a column 'count' already: {remedy}")
-    made = _counted_first(rows, least)
-    if made is not None:
-        return made
-    made = nodes.GroupBy(rows, names, (RowAggregate(COUNT.name, "count"),))
-    return nodes.Where(made, Call("not", (Call("less", (Col(COUNT.name), Lit(least))),))) if least > 1 else made
+    counts = _counted_first(rows, min_count)
+    if counts is not None:
+        return counts
+    counts = nodes.GroupBy(rows, names, (RowAggregate(COUNT.name, "count"),))
+    return (
+        nodes.Where(counts, Call("not", (Call("less", (Col(COUNT.name), Lit(min_count))),)))
+        if min_count > 1
+        else counts
+    )
 
 
-def _counted_first(rows: Node, least: int) -> Node | None:
-    """Returns filtered counts for the counts of filtered words of files: each distinct word is then tested once."""
+def _counted_first(rows: Node, min_count: int) -> Node | None:
+    """Rewrites a count of filtered words from text files to count first, so each distinct word is tested once.
+
+    Returns None if the plan has another form.
+    """
     filters = list[Node]()
     while isinstance(rows, nodes.Where):
         filters.append(rows)
@@ -90,7 +97,7 @@ def _counted_first(rows: Node, least: int) -> Node | None:
         return None
     if documents.keys.cross_lines or (documents.keys.matches_str and lines.input.encoding is None):
         return None
-    counts = nodes.Group(nodes.Tokens(lines.input, documents.keys), nodes.Counting(least))
+    counts = nodes.Group(nodes.Tokens(lines.input, documents.keys), nodes.Counting(min_count))
     return nodes.on_top_of(nodes.Apply(counts, "map", TextRow((WORD, COUNT))), filters)
 
 

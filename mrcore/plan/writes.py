@@ -1,4 +1,4 @@
-"""Makes the end of a plan that writes files, for the command and for Python alike."""
+"""Builds the sink of a plan that writes files, for both the CLI and the Python API."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ def write_of(
     text: TextOptions | None = None,
     plain_types: bool = False,
 ) -> Write:
-    """Returns the end.
+    """Returns the sink node that writes ``elements`` to files.
 
     Args:
-        form, columns, text: as of :class:`mrcore.plan.nodes.Write`.
-        by: names of the columns that become folders.
-        plain_types: Parquet and Arrow get the basic types, and not those of the input.
+        form, columns, text: as in :class:`mrcore.plan.nodes.Write`.
+        by: the names of the Hive partition columns.
+        plain_types: write Parquet and Arrow with basic types, instead of the exact types of the input.
 
     Raises:
         UsageError: pyarrow is missing, or see :func:`mrcore.plan.folder_writes.write_in_folders`.
@@ -57,7 +57,7 @@ def write_of(
 
 
 def _note_zones(rows: Node, columns: tuple[Column, ...]) -> None:
-    """Tells of columns that the program has converted to a time zone, which text output does not have."""
+    """Prints a note for each column that the program converted to a time zone, which text output cannot keep."""
     schema = schema_of(rows) if columns else None
     for field in () if schema is None else schema.fields:
         if field.logical.zone and not field.logical.is_zone_ignored:

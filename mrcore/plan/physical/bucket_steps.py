@@ -1,7 +1,8 @@
-"""Has native code put the values of approximate quantiles into buckets before it groups rows.
+"""Adds a native step that rounds the inputs of approximate quantiles to buckets before rows are aggregated.
 
-Behind this step, such a quantile is an exact one of a column with few different values, and groups keep how often each
-value occurs. See :func:`mrcore.engine.aggregates.value_aggregates.bucket_of`, which computes the same in Python.
+After this step, an approximate quantile is an exact quantile of a column with few distinct values, and each group
+counts how often each value occurs. :func:`mrcore.engine.aggregates.value_aggregates.bucket_of` is the Python
+equivalent.
 """
 
 from __future__ import annotations
@@ -20,22 +21,29 @@ if TYPE_CHECKING:
 def with_buckets(
     columns: tuple[Column, ...], steps: tuple[RowStep, ...], groups: GroupBy
 ) -> tuple[tuple[RowStep, ...], dict[str, None]]:
-    """Returns the steps on rows with one more, if groups need buckets, and the names of the columns that groups read.
+    """Returns the row steps, with a bucketing step if needed, and the names of the columns that ``groups`` reads.
 
     Args:
-        columns: of the rows before the steps.
+        columns: the input columns of the first step.
     """
-    counted = {aggregate.buckets: _bucket_of(aggregate.column) for aggregate in groups.aggregates if aggregate.buckets}
-    used = columns_used(groups.by, tuple([aggregate for aggregate in groups.aggregates if not aggregate.buckets]))
-    if not counted:
-        return steps, used
-    is_last = bool(steps) and isinstance(steps[-1], Windows | Sessions)  # groups follow these directly
-    at = len(steps) - is_last
-    same = [(column.name, Col(column.name)) for column in columns_after(columns, steps[:at])]
-    return (*steps[:at], Select((*same, *counted.items())), *steps[at:]), used | dict.fromkeys(counted)
+    bucket_columns = {
+        aggregate.buckets: _bucket_of(aggregate.column) for aggregate in groups.aggregates if aggregate.buckets
+    }
+    used_names = columns_used(groups.by, tuple([aggregate for aggregate in groups.aggregates if not aggregate.buckets]))
+    if not bucket_columns:
+        return steps, used_names
+    ends_with_window = bool(steps) and isinstance(steps[-1], Windows | Sessions)  # the window step must stay last
+    position = len(steps) - ends_with_window
+    input_columns = [(column.name, Col(column.name)) for column in columns_after(columns, steps[:position])]
+    return (
+        *steps[:position],
+        Select((*input_columns, *bucket_columns.items())),
+        *steps[position:],
+    ), used_names | dict.fromkeys(bucket_columns)
 
 
 def _bucket_of(name: str) -> Expression:
+    """Returns the expression that rounds a column to its bucket by Veltkamp splitting. Huge values are unchanged."""
     from mrcore.engine.aggregates.value_aggregates import BUCKET_FACTOR, BUCKETS_END
 
     number = Call("to_float", (Col(name),))

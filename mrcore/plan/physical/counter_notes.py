@@ -1,7 +1,8 @@
-"""Finds the functions of the user's that a plan does not call once for each element, which their counters would show.
+"""Finds user functions that are not called exactly once per element, which would distort their counters.
 
-Counters count the calls that a job makes. Those are fewer behind a limit or a sample, and more where the planner
-computes elements again instead of storing them. The notes are given only if a function of the job has counted.
+Counters reflect the calls that a job actually makes. There are fewer with a limit or a sample, and more where the
+planner recomputes elements instead of storing them. The notes are printed only if a function of the job has used a
+counter.
 """
 
 from __future__ import annotations
@@ -25,11 +26,11 @@ _SAMPLED_BELOW = nodes.Where | nodes.Select | nodes.Order | nodes.Repartition | 
 
 
 def counter_notes(plan: Node, graph: StageGraph) -> tuple[str, ...]:
-    """Returns a note for each reason why counts may differ from the numbers of elements.
+    """Returns a note for each reason why counters may differ from the number of elements.
 
     Args:
-        plan: as the user has written it.
-        graph: its stages.
+        plan: the logical plan before any rewrite.
+        graph: the stages of that plan.
     """
     plan_nodes = nodes.walk(plan)
     reasons = {
@@ -39,7 +40,7 @@ def counter_notes(plan: Node, graph: StageGraph) -> tuple[str, ...]:
     }
     return tuple(
         [
-            f"counters: {name} {reason}: call cache() behind it to count each element once"
+            f"counters: {name} {reason}: call cache() after it to count each element once"
             for reason, names in reasons.items()
             if (name := next(names, ""))
         ]
@@ -47,20 +48,25 @@ def counter_notes(plan: Node, graph: StageGraph) -> tuple[str, ...]:
 
 
 def _repeated(plan_nodes: Sequence[Node], graph: StageGraph) -> Iterator[str]:
-    """Yields the functions that are in more places than the plan has them. Each branch of a union has a copy."""
-    branches: dict[bytes, int] = {}
-    planned: Counter[UserObject] = Counter()
+    """Yields the names of user functions that occur more often in the stages than in the logical plan.
+
+    One copy per branch of a union is expected, and does not count as a repeat.
+    """
+    branch_counts: dict[bytes, int] = {}
+    expected_copies: Counter[UserObject] = Counter()
     for node in plan_nodes:
-        is_one = not node.inputs or isinstance(node, SHUFFLES)
-        branches[node.digest] = 1 if is_one else sum(branches[source.digest] for source in node.inputs)
+        is_single_branch = not node.inputs or isinstance(node, SHUFFLES)
+        branch_counts[node.digest] = (
+            1 if is_single_branch else sum(branch_counts[source.digest] for source in node.inputs)
+        )
         function = node.reduce if isinstance(node, nodes.Group) else getattr(node, "code", None)
-        planned[UserObject(function)] += branches[node.digest]
-    placed: Counter[UserObject] = Counter()
+        expected_copies[UserObject(function)] += branch_counts[node.digest]
+    actual_copies: Counter[UserObject] = Counter()
     for stage in graph.stages:
         for operator in stage.operators:
             if (function := _function_of(operator)) is not None:
-                placed[function] += 1
-                if placed[function] > planned[function] > 0:
+                actual_copies[function] += 1
+                if actual_copies[function] > expected_copies[function] > 0:
                     yield operator.describe()
 
 
@@ -71,7 +77,7 @@ def _function_of(operator: Operator) -> UserObject | None:
 
 
 def _sampled(plan_nodes: Sequence[Node]) -> Iterator[str]:
-    """Yields the functions below which a sample is moved; see :mod:`mrcore.plan.rewrite.samples`."""
+    """Yields the names of user functions below which a sample is pushed; see :mod:`mrcore.plan.rewrite.samples`."""
     for sample in plan_nodes:
         if not isinstance(sample, nodes.Sample):
             continue
@@ -92,9 +98,10 @@ def _sampled(plan_nodes: Sequence[Node]) -> Iterator[str]:
 
 
 def _limited(graph: StageGraph) -> Iterator[str]:
+    """Yields the names of user functions whose tasks stop early because of a limit."""
     for stage in graph.stages:
         if stage.limit is None:
             continue
-        mapped = [operator for source in stage.sources for operator in source.operators]
-        operators = mapped if stage.reducer is None else [stage.reducer, *stage.after]
+        map_operators = [operator for source in stage.sources for operator in source.operators]
+        operators = map_operators if stage.reducer is None else [stage.reducer, *stage.after]
         yield from (operator.describe() for operator in operators if _function_of(operator) is not None)

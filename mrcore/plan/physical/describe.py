@@ -19,69 +19,71 @@ PATHS_MAX = 5
 
 
 def describe(graph: StageGraph) -> dict[str, object]:
-    """Returns what determines the answer besides the input.
+    """Returns the parameters that, together with the input, determine a job's result.
 
-    For a single fused stage this is complete. A job that ends in corpus steps is described by these, and any other by
-    its name and its number of stages.
+    The description is complete for a single fused stage. A job that ends in corpus steps is described by those steps,
+    and any other job by its name and its number of stages.
     """
     manifest = graph.stages[-1].kind.manifest(graph)
     return manifest or {"verb": "run", "name": graph.name, "stages": len(graph.stages)}
 
 
 def describe_inputs(reads: Iterable[object]) -> list[str]:
-    """Returns the first paths that are read, without the secrets of URLs. A frame has the call that copied it."""
-    named = [
+    """Returns the first input paths, without URL credentials. A data frame is shown as the call that imported it."""
+    paths = [
         getattr(read.paths, "origin", "") or path
         for read in reads
         if isinstance(read, Text | Rows)
         for path in read.paths[:PATHS_MAX]
     ]
-    texts = [path if isinstance(path, str) else path.decode(errors="backslashreplace") for path in dict.fromkeys(named)]
+    texts = [path if isinstance(path, str) else path.decode(errors="backslashreplace") for path in dict.fromkeys(paths)]
     return [without_secrets(text) for text in texts[:PATHS_MAX]]
 
 
 def describe_folders(stage: Stage) -> dict[str, object]:
-    """Returns, for the manifest, the columns by which a stage divides its rows among folders; empty if it has none."""
-    listed = [
+    """Returns the manifest entry that lists a stage's Hive partition columns, or ``{}`` if it has none."""
+    entries = [
         {"name": column.name, "type": column.type} | ({"arrow": column.arrow} if column.arrow else {})
         for column in (() if stage.lines is None else stage.lines.folders)
     ]
-    return {"partition_by": listed} if listed else {}
+    return {"partition_by": entries} if entries else {}
 
 
 # ---- operators
 
-OPERATORS_MAX = 8  # in one name
+OPERATORS_MAX = 8  # a longer list of operators is abbreviated
 
 
 def operators_of(graph: StageGraph, index: int, phase: str = "", *, combines: bool = False) -> str:
-    """Returns what the tasks of one phase of a stage do, or all of its tasks: ``read_csv, filter, group_by``.
+    """Returns a label for the tasks of a stage, such as ``read_csv, filter, group_by``.
 
-    The text has names of methods alone: no path, column or value. Callers ask ``stage.kind.name_tasks()``.
+    The label has only method names: no path, column or value. Use ``stage.kind.name_tasks()`` instead of calling this
+    directly.
 
     Args:
-        combines: map tasks run the ``combine`` of a class, or its ``reduce`` in that role.
+        phase: label only the tasks of this phase; empty: all tasks.
+        combines: map tasks run the ``combine`` method of a job class, or its ``reduce`` as a combiner.
     """
     stage = graph.stages[index]
     sources = reversed(stage.sources) if stage.join else stage.sources  # the left input of a join is its last source
     unkeyed = [(source.read, *source.operators[: -1 if source.key else None]) for source in sources]
     distinct = dict.fromkeys([tuple(filter(None, _methods(operators))) for operators in unkeyed])
-    before = [name for names in distinct for name in names]
+    map_names = [name for names in distinct for name in names]
     shuffle = _of_shuffle(stage)
     emit = _of_emit(stage, is_end=index in graph.ends)
-    after = [shuffle, *_methods(stage.after), *emit]
+    reduce_names = [shuffle, *_methods(stage.after), *emit]
     if phase == "scan":
-        names = before[:1]
+        names = map_names[:1]
     elif phase == "build":
         names = ["join"]
     elif phase == "reduce":
-        names = after
-    elif phase not in ("", "map"):  # tasks that join, merge, copy or compress the files of the others
+        names = reduce_names
+    elif phase not in ("", "map"):  # tasks that concatenate, merge, copy or compress other tasks' files
         names = emit[-1:]
     elif not phase or stage.exchange is None:
-        names = before + after
+        names = map_names + reduce_names
     else:
-        names = [*before, shuffle if shuffle != "reduce" else "combine" if combines else ""]
+        names = [*map_names, shuffle if shuffle != "reduce" else "combine" if combines else ""]
     names = [name for name, _ in itertools.groupby(filter(None, names))]
     if len(names) > OPERATORS_MAX:
         names[OPERATORS_MAX - 3 : -2] = ["..."]
@@ -93,12 +95,16 @@ def _methods(operators: Iterable[Operator]) -> list[str]:
 
 
 def _of_shuffle(stage: Stage) -> str:
-    """Names a shuffle. That of a sort or join has a reducer that only brings the records of a key together."""
+    """Returns the API method name of a stage's shuffle, or "" if it has none.
+
+    A sort or join is named by its key or merge operator, because its reducer only groups records by key.
+    """
     operator = stage.sources[0].key or stage.merge or stage.reducer
     return "" if operator is None else operator.method
 
 
 def _of_emit(stage: Stage, *, is_end: bool) -> list[str]:
+    """Returns the API method names that describe a stage's output. Some entries may be empty."""
     emit = stage.emit
     lines = stage.lines
     names = ["top" if isinstance(emit, Top) else "", "limit" if stage.limit is not None else ""]
