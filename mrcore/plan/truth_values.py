@@ -107,5 +107,9 @@ def _spellings(texts: Iterable[str]) -> dict[str, str]:
         true = _TRUE_OF.get(text.lower())
         if true is None:
             return {}
-        examples.setdefault(true if text.islower() else true.upper() if text.isupper() else true.title(), text)
+        if text.isupper():
+            true = true.upper()
+        elif not text.islower():
+            true = true.title()
+        examples.setdefault(true, text)
     return examples

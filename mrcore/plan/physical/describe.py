@@ -82,8 +82,10 @@ def operators_of(graph: StageGraph, index: int, phase: str = "", *, combines: bo
         names = emit[-1:]
     elif not phase or stage.exchange is None:
         names = map_names + reduce_names
+    elif shuffle == "reduce":
+        names = [*map_names, "combine" if combines else ""]
     else:
-        names = [*map_names, shuffle if shuffle != "reduce" else "combine" if combines else ""]
+        names = [*map_names, shuffle]
     names = [name for name, _ in itertools.groupby(filter(None, names))]
     if len(names) > OPERATORS_MAX:
         names[OPERATORS_MAX - 3 : -2] = ["..."]
