@@ -1,7 +1,8 @@
-"""Makes the operators of a stream out of the nodes of its plan.
+"""Lowers the plan nodes of a stream to its graph of operators.
 
-Each node has *flows*: the rows of an operator after some native steps, one for each branch of the unions before it. A
-stateful operator or a sink ends the flows that it reads, and only then is it known which columns these need.
+Each node is lowered to *flows*, one per branch of the unions upstream of it. A flow is an unfinished edge: the rows of
+an operator after some native steps. A stateful operator or a sink completes the flows that it reads, and only then is
+it known which columns they need.
 """
 
 from __future__ import annotations
@@ -65,16 +66,16 @@ _UPDATING = (
 
 
 class Flow(NamedTuple):
-    """Rows on their way to an operator.
+    """An edge of the operator graph under construction: an origin, and the native steps collected so far.
 
     Attributes:
-        origin: the name of an operator, or a table whose source is chosen when its columns are known.
-        columns: that the origin can give.
-        delay: as of :class:`mrcore.streaming.program.Input`.
-        clocked: of a table: the step that gives its rows their times.
-        panes: the columns that say how a row changes earlier ones; None: none does.
-        decode: returns what a row of the origin stands for; None: itself.
-        pickled: the columns after the steps that have pickles (:mod:`mrcore.streaming.planner.pickled_columns`).
+        origin: the name of an operator, or a table whose source is chosen once the required columns are known.
+        columns: the columns that the origin can provide.
+        delay: as in :class:`mrcore.streaming.program.Input`.
+        clocked: if the origin is a table, the node that assigns event times to its rows.
+        panes: the columns that describe how a row updates earlier rows, or None if all rows are final.
+        decode: converts an encoded row to the user's row, or None if rows are not encoded.
+        pickled: the columns that hold pickles after the steps (:mod:`mrcore.streaming.planner.pickled_columns`).
     """
 
     origin: str | nodes.Table
@@ -87,11 +88,11 @@ class Flow(NamedTuple):
     pickled: tuple[str, ...] = ()
 
     def with_pickles(self, names: tuple[str, ...]) -> Flow:
-        """Returns the same rows, of which some columns have pickles."""
+        """Returns the flow with the columns ``names`` marked as pickled."""
         return self._replace(pickled=names, decode=functools.partial(unpickled, names)) if names else self
 
     def then(self, step: RowStep, node: Node | None = None) -> Flow:
-        """Returns the rows after a further step, which stands for a node."""
+        """Returns the flow with one more step. ``node`` is the plan node that the step implements."""
         if isinstance(step, row_spec.Select) and not step.keeps and self.panes:
             step = row_spec.Select((*step.columns, *row_spec.selection_of(self.panes).columns))
         delay = node.delay if isinstance(node, nodes.Delayed) else 0
@@ -99,32 +100,33 @@ class Flow(NamedTuple):
 
     @property
     def names(self) -> list[str]:
-        """Of the columns after the steps."""
+        """The names of the columns after the steps."""
         return [column.name for column in columns_after(self.columns, self.steps)]
 
 
 class TableCode(NamedTuple):
-    """The table of a join: the plan of its rows, and the microseconds after which they are read again, or 0."""
+    """The table side of a join: the plan of its rows, and its refresh interval in microseconds (0 for never)."""
 
     rows: Node
     refresh: int
 
 
 class GraphBuilder:
-    """Collects the operators of a stream.
+    """Builds the operators of a stream from its plan nodes.
 
     Args:
-        stored: the program with which the stream began. Its choices between Python and native code decide what the
-            state is, so they stay.
-        keeps_program: that program goes on, so it also needs the functions that a new one could do without.
-        has_fixed_types: an end has files whose columns cannot take other types.
-        pickles_tables: the nested and wide columns of joined tables become pickles; else no step may need them.
+        stored: the program in the stream's state, if any. Its choices between Python and native code determine the
+            state's format, so they are kept.
+        keeps_program: the stored program will keep running, so it also needs the functions that a new program could
+            omit.
+        has_fixed_types: some output has a file format whose column types cannot vary.
+        pickles_tables: pickle the nested and wide columns of joined tables. If False, no step may use those columns.
         reads_fields: see :func:`mrcore.streaming.planner.stream_reading.reading_of`.
 
     Attributes:
-        has_nested_tables: whether a joined table has such columns.
-        functions: what the operators call, by their names.
-        tables: of the joins, by the numbers that their steps have, once :meth:`operators` was called.
+        has_nested_tables: whether a joined table has nested or wide columns.
+        functions: the Python code of each operator, by operator name.
+        tables: the join tables by the number that their steps use. Filled by :meth:`operators`.
     """
 
     def __init__(
@@ -150,13 +152,13 @@ class GraphBuilder:
         self._stored_program = stored
         self._has_fixed_types = has_fixed_types
         self._operators: dict[str, OperatorSpec] = {}
-        self._made: dict[object, list[Flow]] = {}  # the flows of operators, which all their readers share
-        self._joins: dict[object, tuple[int, TableCode]] = {}  # the number and the whole table of each
-        self._taken: dict[int, dict[str, str]] = {}  # by these numbers: what all readers of a join take of its table
-        self._fed: dict[str, dict[str, None]] = {}  # the columns that are read of functions that get a source
+        self._made: dict[object, list[Flow]] = {}  # the output flows of operators, shared by all their readers
+        self._joins: dict[object, tuple[int, TableCode]] = {}  # each join's number and unpruned table
+        self._taken: dict[int, dict[str, str]] = {}  # by join number: the table columns that any reader uses
+        self._fed: dict[str, dict[str, None]] = {}  # by name of a source's function operator: the output columns in use
 
     def operators(self) -> tuple[Any, ...]:
-        """Returns all operators, once the sinks are added."""
+        """Returns all operators, with unused columns pruned. Call this after adding the sinks."""
         for name, needed in self._fed.items():
             operator = self._operators[name]
             assert isinstance(operator, Functions) and operator.columns is not None
@@ -169,20 +171,20 @@ class GraphBuilder:
         return (*[source.operator for source in self.sources.sources], *operators)
 
     def add(self, operator: OperatorSpec, functions: Any = None) -> str:
-        """Adds an operator whose inputs are there, and returns its name."""
+        """Adds an operator whose upstream operators already exist, and returns its name."""
         self._operators[operator.name] = operator
         if functions is not None:
             self.functions[operator.name] = functions
         return operator.name
 
-    def add_functions(self, reader: str, given: Input, functions: Any, columns: tuple[Column, ...] | None) -> str:
-        """Adds functions whose results go to an operator, and returns their name."""
+    def add_functions(self, reader: str, edge: Input, functions: Any, columns: tuple[Column, ...] | None) -> str:
+        """Adds a function operator that feeds the operator ``reader``, and returns its unique name."""
         names = (functions_name(f"{reader} {count}" if count > 1 else reader) for count in itertools.count(1))
         name = next(name for name in names if name not in self._operators)
-        return self.add(Functions(name=name, inputs=(given,), columns=columns), functions)
+        return self.add(Functions(name=name, inputs=(edge,), columns=columns), functions)
 
     def read(self, plan: Node, reading: Reading, clocked: nodes.Clocked | None, *, is_whole: bool = False) -> Input:
-        """Returns the input of functions that get what a source reads."""
+        """Registers the source of a plan, and returns the input through which Python functions read it."""
         leaf = nodes.first_source(plan)
         assert isinstance(leaf, nodes.Table | nodes.Scan)
         rows = reading.source
@@ -192,41 +194,41 @@ class GraphBuilder:
     # ---- flows
 
     def flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
-        """Returns the flows of a node with known columns.
+        """Lowers a node with known columns, and returns one flow per union branch.
 
         Args:
-            reader: the name of the operator that gets them.
-            clocked: the step behind the node that gives the rows their times.
+            reader: the name of the operator that reads the flows.
+            clocked: the downstream node that assigns event times to the rows.
 
         Raises:
-            UsageError: streams do not have a step.
+            UsageError: a step is not supported in streams.
         """
         if len(branches := branches_of(node)) > 1:
             return [flow for branch in branches for flow in _final(self.flows(branch, reader, clocked), "union()")]
         steps, base = steps_above(node)
         if not base.inputs and (isinstance(base, nodes.Scan) or not all(map(native_step, steps))):
-            fed = last_python_step(node)
-            return [with_steps(self._fed_flow(fed, reader, clocked), steps[len(steps_above(fed)[0]) :])]
+            last_python = last_python_step(node)
+            return [with_steps(self._fed_flow(last_python, reader, clocked), steps[len(steps_above(last_python)[0]) :])]
         return [self._behind(flow, node, reader) for flow in self.base_flows(base, reader, clocked)]
 
     def _behind(self, flow: Flow, node: Node, reader: str) -> Flow:
-        """Returns a flow after the steps that end with a node, of which Python takes those that it must."""
+        """Extends a flow with the per-row steps up to ``node``, adding a function operator if any needs Python."""
         steps = steps_above(node)[0]
         if flow.pickled:
             return self._behind_pickles(flow, steps, reader) if steps else flow
-        in_python = [at for at, step in enumerate(steps) if native_step(step) is None]
-        if not in_python and flow.decode is None:
+        python_indexes = [index for index, step in enumerate(steps) if native_step(step) is None]
+        if not python_indexes and flow.decode is None:
             return with_steps(flow, steps)
-        start = 0 if flow.decode is not None else in_python[0]
-        stop = in_python[-1] + 1 if in_python else 0
-        given = with_steps(_final([flow], "a function before a join")[0], steps[:start])
+        start = 0 if flow.decode is not None else python_indexes[0]
+        stop = python_indexes[-1] + 1 if python_indexes else 0
+        upstream = with_steps(_final([flow], "a function before a join")[0], steps[:start])
         columns = _known_columns(steps[stop - 1] if stop else steps_above(node)[1])
         functions = ResultFunctions(run_of(steps[start:stop], flow.decode))
-        name = self.add_functions(reader, self.input_of(given, given.names, is_exact=True), functions, columns)
+        name = self.add_functions(reader, self.input_of(upstream, upstream.names, is_exact=True), functions, columns)
         return with_steps(Flow(name, columns), steps[stop:])
 
     def _behind_pickles(self, flow: Flow, steps: list[Node], reader: str) -> Flow:
-        """Returns a flow with pickles after some steps, all of which Python takes."""
+        """Extends a flow that has pickled columns with some steps, all of which run in Python."""
         columns = _known_columns(steps[-1])
         names = tuple([column.name for column in columns if column.type not in PLAIN_TYPES])
         columns = tuple([Column(column.name, "binary") if column.name in names else column for column in columns])
@@ -235,7 +237,7 @@ class GraphBuilder:
         return self._mapped(flow, run, columns, reader)._replace(delay=delay).with_pickles(names)
 
     def _without_pickles(self, flow: Flow, rows: Node, names: Collection[str], reader: str) -> Flow:
-        """Returns the flow of some rows for a stateful operator that reads some of their columns or fields."""
+        """Returns a flow in which the columns or fields ``names`` are unpickled, for a stateful operator."""
         if not any(f"{name}.".startswith(f"{pickled}.") for name in names for pickled in flow.pickled):
             return flow
         types = dict.fromkeys(TIMES, "int") | {column.name: column.type for column in fields_of(rows) or ()}
@@ -244,21 +246,25 @@ class GraphBuilder:
         return self._mapped(flow, functools.partial(stored_values, flow.pickled, columns), columns, reader)
 
     def _mapped(self, flow: Flow, run: Run, columns: tuple[Column, ...], reader: str) -> Flow:
-        given = self.input_of(_final([flow], "a function before a join")[0], flow.names, is_exact=True)
-        return Flow(self.add_functions(reader, given, ResultFunctions(run), columns), columns)
+        """Adds a function operator that applies ``run`` to a flow, and returns its output flow."""
+        edge = self.input_of(_final([flow], "a function before a join")[0], flow.names, is_exact=True)
+        return Flow(self.add_functions(reader, edge, ResultFunctions(run), columns), columns)
 
-    def _fed_flow(self, fed: Node, reader: str, clocked: nodes.Clocked | None) -> Flow:
-        key = fed.digest, clocked and clocked.digest
+    def _fed_flow(self, last_python: Node, reader: str, clocked: nodes.Clocked | None) -> Flow:
+        """Returns the flow of the operator that runs a source's steps up to ``last_python``, creating it once."""
+        key = last_python.digest, clocked and clocked.digest
         if key not in self._made:
-            columns = _known_columns(fed)
-            reading = reading_of(fed, reads_fields=self.reads_fields)
-            name = self.add_functions(reader, self.read(fed, reading, clocked), SourceFunctions(reading), columns)
+            columns = _known_columns(last_python)
+            reading = reading_of(last_python, reads_fields=self.reads_fields)
+            name = self.add_functions(
+                reader, self.read(last_python, reading, clocked), SourceFunctions(reading), columns
+            )
             self._fed[name] = {}
             self._made[key] = [Flow(name, columns)]
         return self._made[key][0]
 
     def base_flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
-        """The same as :meth:`flows` for a node that is no step on single elements."""
+        """Returns the flows of a node that is not a per-row step: a source, a clock, a join or a stateful operator."""
         if node.is_bounded:
             raise UsageError("union() of a stream with a bounded dataset: read both with follow=True")
         if isinstance(node, nodes.Table):
@@ -273,6 +279,7 @@ class GraphBuilder:
         return self._made[node.digest]
 
     def _operator_flow(self, node: Node) -> Flow:
+        """Adds the stateful operator for a node, and returns its output flow."""
         if isinstance(node, nodes.Keyed):
             return self._keyed(node)
         if isinstance(node, nodes.GroupBy) and is_window(node):
@@ -281,13 +288,13 @@ class GraphBuilder:
             return self._changes(node.input, self.names.of(node))
         raise _not_in_streams(node)
 
-    def input_of(self, flow: Flow, wanted: Iterable[str], *, is_exact: bool = False) -> Input:
-        """Ends a flow, which then reads and computes only what it must to give some columns.
+    def input_of(self, flow: Flow, required: Iterable[str], *, is_exact: bool = False) -> Input:
+        """Completes a flow as an operator input, pruned to read and compute only the ``required`` columns.
 
         Args:
-            is_exact: it gives no others, and these in their order.
+            is_exact: the input delivers exactly these columns, in this order.
         """
-        names = list(wanted)
+        names = list(required)
         steps = flow.steps
         if is_exact and (steps or names != flow.names or not isinstance(flow.origin, str) or flow.origin in self._fed):
             steps = (*steps, row_spec.Select(tuple([(name, Col(name)) for name in names])))
@@ -302,7 +309,7 @@ class GraphBuilder:
             )
         if not isinstance(flow.origin, str):
             if any(isinstance(step, Lookup | row_spec.Clock) for step in steps):
-                _check_plain([one for one in columns if one.type in WIDE_TYPES], "with_time() or join()", ())
+                _check_plain([column for column in columns if column.type in WIDE_TYPES], "with_time() or join()", ())
             name = self.sources.attach(flow.origin, columns or flow.columns[:1], flow.clocked, is_whole=False)
             return Input(name, steps, flow.delay)
         if flow.origin in self._fed:
@@ -316,53 +323,61 @@ class GraphBuilder:
     # ---- joins
 
     def _joined(self, flow: Flow, join: nodes.Join) -> Flow:
-        """Returns a flow that is joined with a table. Keys of ints that meet floats become floats."""
+        """Extends a flow with a join against a table. Int keys that are compared with floats are cast to float."""
         assert join.columns is not None
         _check_plain([Column(name, "json") for name in join.left_on if name in flow.pickled], "the key of a join", ())
         keys = [list(join.left_on), list(join.right_on)]
-        floats: list[list[tuple[str, Any]]] = [[], []]
-        for at in [at for at, is_float in enumerate(join.floats) if is_float]:
+        float_casts: list[list[tuple[str, Any]]] = [[], []]
+        for index in [index for index, is_float in enumerate(join.floats) if is_float]:
             for side, names in enumerate(keys):
-                floats[side].append((f"{HIDDEN}key {at}", Call("to_float", (Col(names[at]),))))
-                names[at] = floats[side][-1][0]
-        table = nodes.Select(join.right, tuple(floats[1]), keeps=True) if floats[1] else join.right
-        flow = flow.then(row_spec.Select(tuple(floats[0]), keeps=True)) if floats[0] else flow
+                float_casts[side].append((f"{HIDDEN}key {index}", Call("to_float", (Col(names[index]),))))
+                names[index] = float_casts[side][-1][0]
+        table = nodes.Select(join.right, tuple(float_casts[1]), keeps=True) if float_casts[1] else join.right
+        flow = flow.then(row_spec.Select(tuple(float_casts[0]), keeps=True)) if float_casts[0] else flow
         left, right = [[column.name for column in columns] for columns in join.columns]
-        taken = () if join.how in ("semi", "anti") else renamed(join, left, right)
+        table_columns = () if join.how in ("semi", "anti") else renamed(join, left, right)
         types = {column.name: column.type for column in join.columns[1]}
-        nested = {new: old for new, old in taken if types[old] not in PLAIN_TYPES}
+        nested = {new: old for new, old in table_columns if types[old] not in PLAIN_TYPES}
         self.has_nested_tables |= bool(nested)
         if nested and self._pickles_tables:
             pickles = {
                 f"{HIDDEN}pickled {old}": Call("cells.pickled", (Col(old), Lit("binary"))) for old in nested.values()
             }
             table = nodes.Select(table, tuple(pickles.items()), keeps=True)
-            taken = tuple([(new, f"{HIDDEN}pickled {old}" if new in nested else old) for new, old in taken])
+            table_columns = tuple(
+                [(new, f"{HIDDEN}pickled {old}" if new in nested else old) for new, old in table_columns]
+            )
             flow = flow.with_pickles((*flow.pickled, *nested))
-        # Only in ends that need times, the left side has a clock, and the table has lost its keys without a column.
+        # Share one table among all outputs, although their plans differ: only in those that need event times does the
+        # left side have a clock, and the table a projection that drops the keys without a column.
         rows = join.right
         if isinstance(rows, nodes.InnerSelect) and all(value == Col(name) for name, value in rows.columns):
             rows = rows.input
-        key = rows.digest, join.right_on, join.floats, taken, join.refresh
+        key = rows.digest, join.right_on, join.floats, table_columns, join.refresh
         number, _ = self._joins.setdefault(key, (len(self._joins), TableCode(table, join.refresh)))
-        return flow.then(Lookup(number, fields_of(table) or (), tuple(zip(*keys, strict=True)), join.how, taken))
+        return flow.then(
+            Lookup(number, fields_of(table) or (), tuple(zip(*keys, strict=True)), join.how, table_columns)
+        )
 
-    def _with_tables(self, given: Input) -> Input:
-        steps = [self._with_table(step) if isinstance(step, Lookup) else step for step in given.steps]
-        return replace(given, steps=tuple(steps))
+    def _with_tables(self, edge: Input) -> Input:
+        steps = [self._with_table(step) if isinstance(step, Lookup) else step for step in edge.steps]
+        return replace(edge, steps=tuple(steps))
 
     def _with_table(self, step: Lookup) -> Lookup:
-        """Returns a join whose table has only the columns that are read. All readers share it, and its refreshes."""
-        taken = tuple(self._taken[step.side].items())
-        names = dict.fromkeys([name for _, name in (*step.on, *taken)])
+        """Returns a join step whose table is pruned to the columns in use. All readers share the table's refreshes."""
+        used_columns = tuple(self._taken[step.side].items())
+        names = dict.fromkeys([name for _, name in (*step.on, *used_columns)])
         columns = tuple([Column(column.name, column.type) for column in step.columns if column.name in names])
         _check_plain(columns, "the key of a join", PLAIN_TYPES)
-        whole = dict(self._joins.values())[step.side]
+        full_table = dict(self._joins.values())[step.side]
         number = list(self._taken).index(step.side)
-        self.tables[number] = whole._replace(rows=nodes.Select(whole.rows, row_spec.selection_of(columns).columns))
-        return replace(step, side=number, columns=columns, taken=taken)
+        self.tables[number] = full_table._replace(
+            rows=nodes.Select(full_table.rows, row_spec.selection_of(columns).columns)
+        )
+        return replace(step, side=number, columns=columns, taken=used_columns)
 
     def _keyed(self, node: nodes.Keyed) -> Flow:
+        """Adds a keyed operator, such as ``process()`` or a join of two streams, and returns its output flow."""
         name = self.names.of(node)
         inputs = []
         for branch in node.branches:
@@ -380,19 +395,26 @@ class GraphBuilder:
     # ---- aggregates
 
     def _changes(self, groups: nodes.GroupBy, name: str) -> Flow:
+        """Adds the running aggregate for ``changes()``, and returns its output flow."""
         if has_series(groups.aggregates):
             raise UsageError(
-                "changes() behind a join, a union, a window or process() takes only aggregates of a fixed size, such "
+                "changes() after a join, a union, a window or process() takes only aggregates of a fixed size, such "
                 "as count, sum, mean, min, max and last: use window() for the others"
             )
         aggregate = Aggregate(name=name, by=groups.by, aggregates=groups.aggregates, shown=groups.shown)
         return self._aggregated(aggregate, self.flows(groups.input, name), groups)._replace(panes=())
 
     def _windows(self, groups: nodes.GroupBy) -> Flow:
+        """Adds a windowed aggregate, and returns its output flow.
+
+        If the rows come straight from a source, their types and the stored program determine whether Python encodes
+        them first.
+        """
         name = self.names.of(groups)
         windows = groups.input
         aggregate = Aggregate(name=name, by=groups.by, aggregates=groups.aggregates, shown=groups.shown)
-        if isinstance(windows, nodes.InSessions):  # rows are late by the watermark alone: the operator knows the grace
+        # The step marks rows late by the watermark alone; the operator applies the grace.
+        if isinstance(windows, nodes.InSessions):
             pieces = Pieces(windows.gap, close_delay=windows.close_delay)
             panes: tuple[Column, ...] = PANES if windows.grace or windows.early else ()
             aggregate = replace(aggregate, windows=pieces, grace=windows.grace, panes=panes)
@@ -401,11 +423,11 @@ class GraphBuilder:
             panes = PANES[:1] if windows.step.grace or windows.step.early else ()
             aggregate = replace(aggregate, windows=windows.step, panes=panes)
         between, clocked = steps_above(windows.input)
-        is_read = isinstance(clocked, nodes.Clocked) and not steps_above(clocked.input)[1].inputs
+        reads_source = isinstance(clocked, nodes.Clocked) and not steps_above(clocked.input)[1].inputs
         if (
             not isinstance(clocked, nodes.Clocked)
-            or not is_read
-            or not all(isinstance(one, EXPRESSION_STEPS) for one in between)
+            or not reads_source
+            or not all(isinstance(step, EXPRESSION_STEPS) for step in between)
         ):
             return self._aggregated(aggregate, self.flows(windows.input, name), groups)
         stored = self.stored.get(self.names.stored_name(name))
@@ -414,28 +436,31 @@ class GraphBuilder:
         was_in_python = stored is not None and not isinstance(stored, Aggregate)
         if is_encoded or was_in_python or not self._has_plain_columns(groups, clocked, between):
             return self._encoded(aggregate, groups, clocked, between, stored)
-        if isinstance(feeder, Functions) and (self.keeps_program or aggregate.is_order_sensitive):  # by its numbers
-            fed = last_python_step(clocked.input)
-            behind = steps_above(clocked.input)[0][len(steps_above(fed)[0]) :]
-            flow = with_steps(self._fed_flow(fed, name, clocked), behind).then(clocked.step)
+        # An order-sensitive state depends on the function operator's row numbers.
+        if isinstance(feeder, Functions) and (self.keeps_program or aggregate.is_order_sensitive):
+            last_python = last_python_step(clocked.input)
+            native_steps = steps_above(clocked.input)[0][len(steps_above(last_python)[0]) :]
+            flow = with_steps(self._fed_flow(last_python, name, clocked), native_steps).then(clocked.step)
             return self._aggregated(aggregate, [with_steps(flow, between)], groups)
         return self._aggregated(aggregate, self.flows(windows.input, name), groups)
 
     def _has_plain_columns(self, groups: nodes.GroupBy, clocked: nodes.Clocked, between: list[Node]) -> bool:
-        """Whether native code can take the rows of a source from their clock to their groups, by their types."""
+        """Whether the column types allow native code to process a source's rows from event time to grouping."""
         steps, leaf = steps_above(clocked.input)
         used = columns_used(groups.by, groups.aggregates)
         if not all(map(native_step, between)) or any(
-            one.type in WIDE_TYPES and one.name in used for one in groups.columns
+            column.type in WIDE_TYPES and column.name in used for column in groups.columns
         ):
             return False
         if isinstance(leaf, nodes.Table) and all(map(native_step, steps)):
             return True
-        fed = last_python_step(clocked.input)
-        columns = columns_of(fed)
-        if columns is None or (not self._has_fixed_types and may_change_types(fed)):
+        last_python = last_python_step(clocked.input)
+        columns = columns_of(last_python)
+        if columns is None or (not self._has_fixed_types and may_change_types(last_python)):
             return False
-        flow = with_steps(with_steps(Flow("", columns), steps[len(steps_above(fed)[0]) :]).then(clocked.step), between)
+        flow = with_steps(
+            with_steps(Flow("", columns), steps[len(steps_above(last_python)[0]) :]).then(clocked.step), between
+        )
         plain = {column.name for column in columns if column.type in PLAIN_TYPES}
         return plain.issuperset(prune((*flow.steps, row_spec.Windows(1, 1)), used)[1])
 
@@ -447,29 +472,32 @@ class GraphBuilder:
         between: list[Node],
         stored: OperatorSpec | None,
     ) -> Flow:
+        """Adds a windowed aggregate whose input Python encodes as hidden columns, and returns its output flow."""
         if any(isinstance(step, nodes.Explode) for step in between):
-            raise UsageError("explode() behind with_time() needs a native stream: move it before with_time()")
+            raise UsageError("explode() after with_time() needs a native stream: move it before with_time()")
         types = None
         if isinstance(stored, Aggregate) and not stored.is_untyped and self._stored_program is not None:
             types = {column.name: column.type for column in self._stored_program.columns_in(stored.inputs[0])}
             used = columns_used(groups.by[len(BOUNDS) :], groups.aggregates)
             types = types if used.keys() <= types.keys() else None
-        rows = EncodedRows(clocked.step, run_of(between) if between else None, groups, types)
+        encoder = EncodedRows(clocked.step, run_of(between) if between else None, groups, types)
         reading = reading_of(clocked.input, reads_fields=self.reads_fields)
-        given = self.read(clocked.input, reading, clocked)
-        name = self.add_functions(aggregate.name, given, SourceFunctions(reading, rows), rows.columns)
+        edge = self.read(clocked.input, reading, clocked)
+        name = self.add_functions(aggregate.name, edge, SourceFunctions(reading, encoder), encoder.columns)
         self._fed[name] = {}
-        aggregate = replace(aggregate, by=rows.by, aggregates=rows.aggregates, shown=rows.shown)
-        groups = replace(groups, by=rows.by, aggregates=rows.aggregates)
-        return self._aggregated(aggregate, [Flow(name, rows.columns, rows.steps)], groups)._replace(decode=rows.decode)
+        aggregate = replace(aggregate, by=encoder.by, aggregates=encoder.aggregates, shown=encoder.shown)
+        groups = replace(groups, by=encoder.by, aggregates=encoder.aggregates)
+        return self._aggregated(aggregate, [Flow(name, encoder.columns, encoder.steps)], groups)._replace(
+            decode=encoder.decode
+        )
 
     def _aggregated(self, aggregate: Aggregate, flows: list[Flow], groups: nodes.GroupBy) -> Flow:
-        """Adds an aggregate with its inputs."""
+        """Adds an aggregate that reads ``flows``, and returns its output flow."""
         inputs = []
-        read = [*columns_used(groups.by, groups.aggregates)]
+        input_names = [*columns_used(groups.by, groups.aggregates)]
         if aggregate.windows is not None:
-            read = [*dict.fromkeys([*[name for name in read if name not in BOUNDS], *TIMES])]
-        flows = [self._without_pickles(flow, groups.input, read, aggregate.name) for flow in flows]
+            input_names = [*dict.fromkeys([*[name for name in input_names if name not in BOUNDS], *TIMES])]
+        flows = [self._without_pickles(flow, groups.input, input_names, aggregate.name) for flow in flows]
         if len(flows) > 1:
             _check_alike(flows, [name for name in columns_used(groups.by, groups.aggregates) if name not in BOUNDS])
         for flow in _final(flows, "an aggregate"):
@@ -477,7 +505,7 @@ class GraphBuilder:
             names = [*used] if aggregate.windows is None else [*[name for name in used if name not in BOUNDS], *TIMES]
             inputs.append(self.input_of(flow._replace(steps=steps), names, is_exact=len(flows) > 1))
             columns = columns_after(flow.columns, steps)
-        origins = [given.origin for given in inputs]
+        origins = [edge.origin for edge in inputs]
         if aggregate.is_order_sensitive and len(set(origins)) < len(origins):
             raise UsageError("first(), last() and collect() of a union of the same files need window(): add it")
         self.add(replace(aggregate, inputs=tuple(inputs)))
@@ -487,15 +515,15 @@ class GraphBuilder:
 
 
 def branches_of(node: Node) -> list[Node]:
-    """Returns a plan for each branch of the unions before the last steps of a node, each with these steps."""
+    """Splits a plan at its last unions, and returns each branch with the following per-row steps applied."""
     steps, base = steps_above(node)
     if not isinstance(base, nodes.Union):
         return [node]
-    return [one for branch in base.branches for one in branches_of(nodes.on_top_of(branch, steps[::-1]))]
+    return [plan for branch in base.branches for plan in branches_of(nodes.on_top_of(branch, steps[::-1]))]
 
 
 def with_steps(flow: Flow, steps: Sequence[Node]) -> Flow:
-    """Returns a flow after some steps that native code takes."""
+    """Returns the flow extended with steps, all of which must be native."""
     for node in steps:
         step = native_step(node)
         assert step is not None
@@ -504,12 +532,14 @@ def with_steps(flow: Flow, steps: Sequence[Node]) -> Flow:
 
 
 def _final(flows: list[Flow], reader: str) -> list[Flow]:
+    """Returns the flows, or raises ``UsageError`` if their rows may be updated later."""
     if any(flow.panes is not None for flow in flows):
         raise UsageError(_UPDATING.format(reader))
     return flows
 
 
 def _check_alike(flows: list[Flow], names: list[str]) -> None:
+    """Raises ``UsageError`` unless each named column has the same type in all branches of a union."""
     schemas = [{column.name: column.type for column in columns_after(flow.columns, flow.steps)} for flow in flows]
     for name in names:
         first, *others = dict.fromkeys([types.get(name, "missing") for types in schemas])
@@ -524,7 +554,7 @@ def _known_columns(node: Node) -> tuple[Column, ...]:
     columns = columns_of(node)
     if columns is None:
         raise UsageError(
-            "a join or an aggregate needs the types of its rows: declare them behind a function, as in "
+            "a join or an aggregate needs the types of its rows: declare them after a function, as in "
             "map(f).named(user=str, amount=int), or pass schema= to process(); and give all streams of a union the "
             "same columns"
         )
@@ -532,6 +562,7 @@ def _known_columns(node: Node) -> tuple[Column, ...]:
 
 
 def _check_plain(columns: Iterable[Column], reader: str, types: Sequence[str]) -> None:
+    """Raises ``UsageError`` if any column's type is not among the ``types`` that ``reader`` supports."""
     for column in columns:
         if column.type not in types:
             problem = f"in a stream, {reader} cannot hold column {column.name!r}, which has nested or wide values"
@@ -539,6 +570,7 @@ def _check_plain(columns: Iterable[Column], reader: str, types: Sequence[str]) -
 
 
 def _not_in_streams(node: Node) -> UsageError:
+    """Returns the error that explains why a plan node cannot run in a stream."""
     if isinstance(node, nodes.Limit):
         return UsageError("head() and limit() are not available in streams: remove follow=True")
     if isinstance(node, nodes.Changes):

@@ -1,4 +1,4 @@
-"""Names the stateful operators of a stream, and finds each one in the program with which the stream began."""
+"""Names the stateful operators of a stream, and matches them to the operators of its stored program."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ _RESERVED = re.compile(r"(source|sink|distinct)( \d+)?|(functions before|numbers
 
 
 def kind_of_default(name: str) -> str | None:
-    """Returns the kind of operator for which a name is the default one; None if the user has chosen it."""
-    found = _DEFAULT.fullmatch(name)
-    return found and found[1]
+    """Returns the operator kind in a default name such as ``window 2``, or None for a name that the user chose."""
+    match = _DEFAULT.fullmatch(name)
+    return match and match[1]
 
 
 class OperatorNames:
-    """The names of the operators of some ends. One without ``name=`` is named by its kind: ``window``, ``window 2``.
+    """The names of a stream's stateful operators. Without ``name=``, they are named by kind: ``window``, ``window 2``.
 
     Attributes:
-        renamed: new names by the default names that these operators have in the stored program.
+        renamed: maps an operator's default name in the stored program to its new name.
 
     Raises:
-        UsageError: two operators have one name.
+        UsageError: two operators have the same name.
     """
 
     def __init__(self, ends: Sequence[nodes.Node], stored: Program | None) -> None:
@@ -47,7 +47,9 @@ class OperatorNames:
                 unnamed[kind] += 1
                 name = f"{kind} {unnamed[kind]}" if unnamed[kind] > 1 else kind
             if name in self._names.values() or _RESERVED.fullmatch(name):
-                raise UsageError(f"name={name!r} is that of another operator of the stream: choose a different one")
+                raise UsageError(
+                    f"name={name!r} is already used by another operator of the stream: choose a different one"
+                )
             self._names[node.digest] = name
             by_kind[kind].append(name)
         self.renamed: dict[str, str] = {}
@@ -63,11 +65,12 @@ class OperatorNames:
         return self._names[node.digest]
 
     def stored_name(self, name: str) -> str:
-        """Returns the name that an operator has in the stored program, if that has it."""
+        """Returns an operator's name in the stored program, which differs only if it was renamed."""
         return next((before for before, now in self.renamed.items() if now == name), name)
 
 
 def _kind_and_name(node: nodes.Node) -> tuple[str, str]:
+    """Returns a node's operator kind and user-given name. Both are empty for a stateless node."""
     if isinstance(node, nodes.Keyed):
         return node.step.method, node.name
     if isinstance(node, nodes.Changes):

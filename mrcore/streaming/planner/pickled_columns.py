@@ -1,7 +1,7 @@
-"""Takes the nested and wide columns of a joined table through native code as pickles.
+"""Passes the nested and wide columns of a joined table through native code as pickles.
 
 Text would lose the types of the dates, decimals and bytes in them. Python restores the values for the steps and sinks
-behind the join.
+after the join.
 """
 
 from __future__ import annotations
@@ -25,17 +25,18 @@ if TYPE_CHECKING:
 
 
 def unpickled(names: Sequence[str], row: Row) -> Row:
-    """Returns a row with the values of some pickled columns."""
-    return row | {name: pickle.loads(row[name]) for name in names if row.get(name) is not None}  # the state is ours
+    """Returns the row with the columns ``names`` unpickled."""
+    # safe: the stream wrote these pickles.
+    return row | {name: pickle.loads(row[name]) for name in names if row.get(name) is not None}
 
 
 def pickled_results(run: Run, names: Sequence[str], row: Row) -> list[Row]:
-    """Returns what some steps make of a row, with pickles in some columns."""
+    """Runs steps on a row, and returns the results with the columns ``names`` pickled."""
     return [new | {name: pickle.dumps(new[name]) for name in names if new.get(name) is not None} for new in run(row)]
 
 
 def stored_values(names: Sequence[str], columns: Sequence[Column], row: Row) -> list[Row]:
-    """Returns the columns that a stateful operator takes of a row with pickles. It keeps nested values as JSON."""
+    """Unpickles a row and returns the columns for a stateful operator, checking that nested values survive JSON."""
     row = unpickled(names, row)
     values = {column.name: value_of_column(row, column.name) for column in columns}
     for name in [column.name for column in columns if column.type == "json"]:

@@ -1,7 +1,7 @@
-"""Plans the operators that keep the state of a source's elements by themselves, and make the lines of a sink.
+"""Plans the stateful operators that read a source directly and produce a sink's lines themselves.
 
-They are counts of text, and what only Python can do: changes of pairs and of groups that need all their values, and the
-rows that are too late for their sessions.
+These are text counts and the cases that need Python: changes of pairs, changes of groups that need all their values,
+and rows that are too late for their sessions.
 """
 
 from __future__ import annotations
@@ -35,16 +35,17 @@ if TYPE_CHECKING:
 
 
 def add_python_aggregate(builder: GraphBuilder, end: nodes.Write) -> tuple[str, Output] | None:
-    """Adds such an operator if an end needs one, and returns its name and the files of its lines.
+    """Adds a text count or a Python aggregate if an output needs one. Returns its name and output format, or None.
 
     Raises:
-        UsageError: the end has a step that the operator does not have.
+        UsageError: the plan has a step that the operator does not support.
     """
     last = steps_above(end.input)[1]
     if not isinstance(last, nodes.Changes | nodes.LateForSessions):
         return None
     name = builder.names.of(last)
-    name = name if name not in builder.functions else f"{name} of {len(builder.functions)}"  # for other lines
+    # A second copy, for a sink with different lines.
+    name = name if name not in builder.functions else f"{name} of {len(builder.functions)}"
     operator = PythonAggregate(name=name, kind="pairs", calls=stateful_calls(show_chain(last, is_whole=True)))
     if isinstance(last, nodes.LateForSessions):
         return _late_sessions(builder, check_end(end), last, operator)
@@ -68,7 +69,7 @@ def add_python_aggregate(builder: GraphBuilder, end: nodes.Write) -> tuple[str, 
 
 
 def _counts(builder: GraphBuilder, end: nodes.Write, changes: nodes.Changes, name: str) -> tuple[str, Output] | None:
-    """Adds what counts the keys of text, if native code does all of it."""
+    """Adds a native count of the keys in text. Returns None if any part of the plan needs Python."""
     group = changes.input
     if (
         end.input is not changes
@@ -80,49 +81,50 @@ def _counts(builder: GraphBuilder, end: nodes.Write, changes: nodes.Changes, nam
     if not isinstance(scan, nodes.FollowedScan) or not is_native(group) or end.format not in ("tsv", "pairs"):
         return None
     keys = decoded_keys(group.input.keys if isinstance(group.input, nodes.Tokens) else nodes.LINES, scan.paths)
-    given = Input(builder.sources.attach(scan, (), None, is_whole=False))
-    return builder.add(Count(name=name, inputs=(given,), keys=keys, least=group.aggregate.least)), Output(
-        (), "tsv", b""
-    )
+    edge = Input(builder.sources.attach(scan, (), None, is_whole=False))
+    return builder.add(Count(name=name, inputs=(edge,), keys=keys, least=group.aggregate.least)), Output((), "tsv", b"")
 
 
 def _pairs(
     builder: GraphBuilder, end: nodes.Write, changes: nodes.Changes, operator: PythonAggregate
 ) -> tuple[str, Output]:
-    """Adds what gives the changes of elements or pairs by functions: the only stage of a batch job, repeated."""
+    """Adds the operator that emits changes of elements or pairs by running a one-stage batch job in each epoch."""
     reading = reading_of(as_lines(end), reads_fields=builder.reads_fields, has_keys=True)
     functions = PairFunctions(
         reading, isinstance(changes.input, nodes.Distinct), TYPED if end.format in OF_OBJECTS else ()
     )
-    given = builder.read(end, reading, None, is_whole=True)
-    return builder.add(_with_input(operator, "pairs", given), functions), element_output_of(end)
+    edge = builder.read(end, reading, None, is_whole=True)
+    return builder.add(_with_input(operator, "pairs", edge), functions), element_output_of(end)
 
 
 def _groups(
     builder: GraphBuilder, end: nodes.Write, changes: nodes.Changes, operator: PythonAggregate
 ) -> tuple[str, Output]:
-    """Adds what groups rows whose clock leaves out events that come again."""
+    """Adds the operator that aggregates groups in Python after ``distinct(within=)``."""
     groups = changes.input
     assert isinstance(groups, nodes.GroupBy)
     before, clocked = steps_above(groups.input)
     (flow,) = builder.base_flows(clocked, operator.name)
     if not isinstance(flow.origin, nodes.Table):
-        raise UsageError("distinct(within=...) before these groups cannot follow functions: move them behind it")
-    objects = [column.name for column in flow.origin.columns if column.type not in PLAIN_TYPES]
-    if objects and isinstance(flow.origin.form, Columnar):  # functions would get them as text
+        raise UsageError("distinct(within=...) before these groups cannot follow functions: move them after it")
+    object_columns = [column.name for column in flow.origin.columns if column.type not in PLAIN_TYPES]
+    if object_columns and isinstance(flow.origin.form, Columnar):  # functions would get them as text
         remedy = "leave it out with schema=, which names the columns that you need"
-        raise UsageError(f"distinct(within=...) of a stream cannot pass column {objects[0]!r} to functions: {remedy}")
+        raise UsageError(
+            f"distinct(within=...) of a stream cannot pass column {object_columns[0]!r} to functions: {remedy}"
+        )
     output = output_of(end)
-    kept = functools.partial(_values_of, tuple(columns_used(groups.by, groups.aggregates)))
+    select_values = functools.partial(_values_of, tuple(columns_used(groups.by, groups.aggregates)))
     aggregate = RowOfGroup(groups.by, groups.aggregates, groups.shown, wide_names(groups.columns))
     after = run_of(steps_above(end.input)[0])
-    functions = GroupFunctions(run_of(before), KeyOfRow(groups.by), kept, aggregate, after, line_for(output))
+    functions = GroupFunctions(run_of(before), KeyOfRow(groups.by), select_values, aggregate, after, line_for(output))
     return builder.add(_with_input(operator, "groups", builder.input_of(flow, flow.names)), functions), output
 
 
 def _late_sessions(
     builder: GraphBuilder, end: nodes.Write, late: nodes.LateForSessions, operator: PythonAggregate
 ) -> tuple[str, Output]:
+    """Adds the operator that emits the rows which are too late for their sessions."""
     between, clocked = steps_above(late.input)
     if not isinstance(clocked, nodes.Clocked) or steps_above(clocked.input)[1].inputs:
         raise UsageError("late() of sessions needs the rows of one reader: call it before a join, a union or a window")
@@ -141,12 +143,12 @@ def _late_sessions(
         after,
         line_for(output),
     )
-    given = builder.read(clocked.input, reading, clocked, is_whole=True)
-    return builder.add(_with_input(operator, "late sessions", given), functions), output
+    edge = builder.read(clocked.input, reading, clocked, is_whole=True)
+    return builder.add(_with_input(operator, "late sessions", edge), functions), output
 
 
-def _with_input(operator: PythonAggregate, kind: str, given: Input) -> PythonAggregate:
-    return PythonAggregate(name=operator.name, inputs=(given,), kind=kind, calls=operator.calls)
+def _with_input(operator: PythonAggregate, kind: str, edge: Input) -> PythonAggregate:
+    return PythonAggregate(name=operator.name, inputs=(edge,), kind=kind, calls=operator.calls)
 
 
 def _values_of(names: tuple[str, ...], row: dict[str, Any]) -> dict[str, Any]:

@@ -30,7 +30,7 @@ _ROW_STEPS = EXPRESSION_STEPS | nodes.Apply | nodes.Tokens | nodes.Batches | nod
 
 
 def steps_above(plan: Node) -> tuple[list[Node], Node]:
-    """Returns the last steps of a plan that take one element at a time, in their order, and the node before them."""
+    """Returns a plan's trailing per-element steps in execution order, and the node that they read."""
     steps: list[Node] = []
     while isinstance(plan, _ROW_STEPS):
         steps.append(plan)
@@ -39,21 +39,22 @@ def steps_above(plan: Node) -> tuple[list[Node], Node]:
 
 
 def native_step(node: Node) -> RowStep | None:
-    """Returns a step as native code takes it; None if it cannot."""
+    """Returns the native step for a plan node, or None if it must run in Python."""
     step = operator_of(node) if isinstance(node, EXPRESSION_STEPS) else None
     return step if isinstance(step, RowStep) and is_native_step(step) else None
 
 
 def last_python_step(plan: Node) -> Node:
-    """Returns the last node that Python runs of some steps with functions: native code takes those behind it."""
+    """Returns the last node that must run in Python, in a plan with functions. Later steps can run natively."""
     last = before_steps(plan) or plan
-    while plan is not last and not isinstance(plan, nodes.Explode):  # whose rows need numbers
+    # Exploded rows need the function operator's row numbers.
+    while plan is not last and not isinstance(plan, nodes.Explode):
         plan = plan.inputs[0]
     return plan
 
 
 def may_change_types(rows: Node) -> bool:
-    """Whether a filter may write to the rows, behind the last step that says which types they have."""
+    """Whether a filter function may modify the rows after the last step that determines their types."""
     for node in reversed(nodes.walk(rows)):
         if isinstance(node, nodes.Apply) and (node.kind != "filter" or may_write(node.code)):
             return node.kind == "filter"
@@ -61,10 +62,10 @@ def may_change_types(rows: Node) -> bool:
 
 
 def run_of(steps: Sequence[Node], first: Callable[[Any], Any] | None = None) -> Run:
-    """Returns a function that makes all results of an element.
+    """Returns a function that runs the steps on one element in Python and returns the list of results.
 
     Args:
-        first: changes the element before the steps.
+        first: a function to apply to the element before the steps.
 
     Raises:
         UsageError: a step needs whole batches.
@@ -82,35 +83,36 @@ def run_of(steps: Sequence[Node], first: Callable[[Any], Any] | None = None) -> 
 
 
 def run_steps(functions: Sequence[tuple[str, Callable[[Any], Any]]], element: Any) -> list[Any]:
-    """Returns what becomes of an element, given the kind and the function of each step."""
+    """Runs an element through (kind, function) steps and returns the results."""
     elements = [element]
     for kind, function in functions:
         if kind == "flat_map":
-            elements = [result for one in elements for result in function(one)]
+            elements = [result for item in elements for result in function(item)]
         else:
             elements = [*map(function, elements)] if kind == "map" else [*filter(function, elements)]
     return elements
 
 
 def trial_of(steps: Iterable[RowStep]) -> tuple[tuple[str, Callable[[Any], bool]], ...]:
-    """Returns a filter that takes native steps in Python first if bad rows are skipped; none if they cannot fail.
+    """Returns a filter that test-runs native steps in Python when bad rows are skipped; empty if they cannot fail.
 
-    Only behind the functions that have made a row is it known of which input it is.
+    A failure can be traced to its input row only directly after the functions that produced the failing row.
     """
-    tried: list[Where | Select] = []
+    trial_steps: list[Where | Select] = []
     for step in steps:
         if isinstance(step, Where | Select):
-            tried.append(step)
+            trial_steps.append(step)
         elif not isinstance(step, Clock | TooLate):
             break
-    computed = [step.condition for step in tried if isinstance(step, Where)]
-    computed += [value for step in tried if isinstance(step, Select) for _, value in step.columns]
-    if not any(map(may_fail, computed)):
+    expressions = [step.condition for step in trial_steps if isinstance(step, Where)]
+    expressions += [value for step in trial_steps if isinstance(step, Select) for _, value in step.columns]
+    if not any(map(may_fail, expressions)):
         return ()
-    return (("filter", functools.partial(_try_steps, [python_step(step) for step in tried])),)
+    return (("filter", functools.partial(_try_steps, [python_step(step) for step in trial_steps])),)
 
 
 def _try_steps(functions: Sequence[tuple[str, Callable[[Any], Any]]], row: dict[str, Any]) -> bool:
+    """Runs the steps on a copy of the row in careful mode, so that they raise any error here. Always keeps the row."""
     if bad_rows.current().is_careful:
         run_steps(functions, {**row, **dict.fromkeys(TIMES, 0)})
     return True

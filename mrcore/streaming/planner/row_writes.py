@@ -1,7 +1,7 @@
-"""Tells from its code whether a function may write to the row that it gets.
+"""Determines from its bytecode whether a function may modify the row that it receives.
 
-It is a guess, which only chooses between two ways to run a stream. The slower one takes values of any type, and the
-faster one refuses a value that has changed its type.
+This is a heuristic, which only chooses between two ways to run a stream. The slower accepts values of any type, and the
+faster rejects a value whose type has changed.
 """
 
 from __future__ import annotations
@@ -16,32 +16,37 @@ _FUNCTIONS_MAX = 100
 
 
 def may_write(function: object) -> bool:
-    """Whether a function assigns to an item of anything, or names a function that does."""
-    left = [function]
+    """Whether a function assigns to an item of any object, or refers to a function that does."""
+    pending = [function]
     seen = list[object]()
-    while left and len(seen) < _FUNCTIONS_MAX:
-        one = left.pop()
-        if isinstance(one, functools.partial | MethodType):
-            left.append(one.func if isinstance(one, functools.partial) else one.__func__)
-        elif not isinstance(one, FunctionType):
-            left += [call for call in [vars(type(one)).get("__call__")] if isinstance(call, FunctionType)]
-        elif one not in seen:
-            seen.append(one)
-            codes = _codes_in(one.__code__)
+    while pending and len(seen) < _FUNCTIONS_MAX:
+        candidate = pending.pop()
+        if isinstance(candidate, functools.partial | MethodType):
+            pending.append(candidate.func if isinstance(candidate, functools.partial) else candidate.__func__)
+        elif not isinstance(candidate, FunctionType):
+            pending += [call for call in [vars(type(candidate)).get("__call__")] if isinstance(call, FunctionType)]
+        elif candidate not in seen:
+            seen.append(candidate)
+            codes = _codes_in(candidate.__code__)
             if any(map(_writes, codes)):
                 return True
-            named = [one.__globals__.get(name) for code in codes for name in code.co_names]
-            for cell in one.__closure__ or ():
-                with contextlib.suppress(ValueError):  # it is empty
-                    named.append(cell.cell_contents)
-            left += [other for other in named if isinstance(other, FunctionType)]
+            referenced = [candidate.__globals__.get(name) for code in codes for name in code.co_names]
+            for cell in candidate.__closure__ or ():
+                with contextlib.suppress(ValueError):  # the closure cell is empty
+                    referenced.append(cell.cell_contents)
+            pending += [value for value in referenced if isinstance(value, FunctionType)]
     return False
 
 
 def _codes_in(code: CodeType) -> list[CodeType]:
-    return [code, *[one for inner in code.co_consts if isinstance(inner, CodeType) for one in _codes_in(inner)]]
+    """Returns a code object and all code objects nested in it."""
+    return [code, *[nested for inner in code.co_consts if isinstance(inner, CodeType) for nested in _codes_in(inner)]]
 
 
 def _writes(code: CodeType) -> bool:
-    stores = (one.opname == "STORE_SUBSCR" or one.argrepr == "|=" for one in dis.get_instructions(code))
+    """Whether a code object assigns to an item, uses ``|=``, or names a method such as ``update``."""
+    stores = (
+        instruction.opname == "STORE_SUBSCR" or instruction.argrepr == "|="
+        for instruction in dis.get_instructions(code)
+    )
     return not _WRITERS.isdisjoint(code.co_names) or any(stores)

@@ -1,4 +1,4 @@
-"""Finds, in their bytecode, functions that change a variable which outlives their call.
+"""Analyses bytecode to find functions that modify a variable which outlives their call.
 
 Each worker process has a copy of such a variable, so a counter would repeat its numbers and the program's own list
 would stay empty. This is a heuristic: it follows globals, closures, defaults and ``self`` through attributes, items,
@@ -27,7 +27,7 @@ _MUTATORS = frozenset(
 _MUTATING_FUNCTIONS = ("heappush", "heappop", "heappushpop", "heapreplace", "insort_right", "setattr", "setitem")
 _IMPLICIT_METHODS = ("__call__", "__getitem__", "__missing__", "on_row", "on_timer")
 _STORE_TARGETS = {"STORE_ATTR": -1, "DELETE_ATTR": -1, "STORE_SUBSCR": -2, "DELETE_SUBSCR": -2, "STORE_SLICE": -3}
-_ITEMS_MAX = 100  # a larger container is taken for a table of values, not of functions
+_ITEMS_MAX = 100  # a larger container is assumed to hold data, not functions
 _UNKNOWN = object()
 
 
@@ -49,21 +49,22 @@ def _is_constant(factory: object) -> bool:
 
 
 class SideEffects:
-    """What a function does, with all functions of the user that it reaches.
+    """The side effects of a function and of all user functions that it reaches.
 
     Attributes:
-        changed: names of the variables that they change.
-        module_globals: the globals that they use of the user's modules, as pairs of a module and a name.
+        changed: the names of the variables that they modify.
+        module_globals: the globals of user modules that they use, as (module, name) pairs.
     """
 
     def __init__(self, function: object) -> None:
         self.changed: list[str] = []
         self.module_globals: dict[tuple[str, str], None] = {}
         self._libraries = LibraryModules()
-        self._visited: dict[tuple[int, ...], object] = {}  # holds the objects, so that no address is used again
+        self._visited: dict[tuple[int, ...], object] = {}  # keeps the objects alive, so that no id is reused
         self._visit(_Variable(getattr(function, "__name__", "its object"), function))
 
     def _visit(self, variable: _Variable, arguments: tuple[_Variable | None, ...] = ()) -> None:
+        """Records the side effects of using a value or calling it with ``arguments``, and visits its parts."""
         name, value = variable
         key = (id(value), *[id(argument.value) if argument else 0 for argument in arguments])
         if key in self._visited:
@@ -101,6 +102,7 @@ class SideEffects:
     def _visit_function(
         self, function: FunctionType, arguments: tuple[_Variable | None, ...], keywords: dict[str, Any] | None = None
     ) -> None:
+        """Binds a function's defaults, closure and arguments, and scans its bytecode unless it is library code."""
         code = function.__code__
         parameters = code.co_varnames[: code.co_argcount]
         values = dict(zip(parameters[::-1], (function.__defaults__ or ())[::-1], strict=False))
@@ -109,7 +111,7 @@ class SideEffects:
             values[name] = _UNKNOWN
             with contextlib.suppress(ValueError):  # the cell is empty
                 values[name] = cell.cell_contents
-        values |= {name: given.value for name, given in zip(parameters, arguments, strict=False) if given}
+        values |= {name: argument.value for name, argument in zip(parameters, arguments, strict=False) if argument}
         if self._libraries.version(function.__globals__.get("__name__")) is None:
             self._note_global(function, "__name__")
             self._scan(code, function, {name: _Variable(name, value) for name, value in values.items()})
@@ -117,15 +119,16 @@ class SideEffects:
             self._visit(_Variable(function.__name__, function.__wrapped__), arguments)
 
     def _scan(self, code: CodeType, function: FunctionType, variables: dict[str, _Variable | None]) -> None:
-        """Simulates the operand stack, on which None stands for a value that belongs to the call."""
-        padding: list[_Variable | None] = [None] * (code.co_stacksize + 3)  # for what exception handlers pop
+        """Simulates a code object's operand stack, on which None represents a value that is local to the call."""
+        # Extra entries for exception handlers to pop.
+        padding: list[_Variable | None] = [None] * (code.co_stacksize + 3)
         stack = list(padding)
-        at_targets: dict[int, list[_Variable | None]] = {}
+        stacks_at_jump_targets: dict[int, list[_Variable | None]] = {}
         for instruction in dis.get_instructions(code):
-            stack = (padding + at_targets.pop(instruction.offset, stack))[-len(padding) :]
+            stack = (padding + stacks_at_jump_targets.pop(instruction.offset, stack))[-len(padding) :]
             if instruction.opcode in dis.hasjrel:
                 growth = dis.stack_effect(instruction.opcode, instruction.arg, jump=True)
-                at_targets[instruction.argval] = (stack + padding)[: len(stack) + growth]
+                stacks_at_jump_targets[instruction.argval] = (stack + padding)[: len(stack) + growth]
             size = len(stack) + dis.stack_effect(instruction.opcode, instruction.arg, jump=False)
             results = self._execute(instruction, stack, size, function, variables)
             stack = (stack + padding)[: size - len(results)] + results
@@ -143,7 +146,10 @@ class SideEffects:
         function: FunctionType,
         variables: dict[str, _Variable | None],
     ) -> list[_Variable | None]:
-        """Notes what an instruction changes. Returns the new top of the stack, which then has ``size`` entries."""
+        """Records an instruction's side effects.
+
+        Returns the new top entries of the stack, whose depth becomes ``size``.
+        """
         operation = instruction.opname
         name = instruction.argval
         names = name if isinstance(name, tuple) else (name,)  # since Python 3.13, one instruction may name two
@@ -181,11 +187,12 @@ class SideEffects:
         return []
 
     def _attribute(self, owner: _Variable, name: str) -> _Variable:
+        """Looks up an attribute without running user code, recording uses of mutating methods and module globals."""
         value = inspect.getattr_static(owner.value, name, _UNKNOWN)
         if isinstance(owner.value, ModuleType):
             if self._libraries.version(owner.value.__name__) is None:
                 self.module_globals[owner.value.__name__, name] = None
-            elif not callable(value):  # such as sys.stderr, of which each process is meant to have its own
+            elif not callable(value):  # such as sys.stderr, which is meant to be per process
                 return owner
         elif isinstance(value, staticmethod | classmethod):
             value = getattr(owner.value, name)

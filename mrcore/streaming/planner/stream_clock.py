@@ -1,4 +1,4 @@
-"""Finds in the plan of a stream what its workers must know of ``with_time``."""
+"""Extracts the ``with_time`` settings that workers need from a stream's plan."""
 
 from __future__ import annotations
 
@@ -11,13 +11,16 @@ from mrcore.streaming.worker.partition_time import StreamClock
 
 
 def clock_of(clocked: Clocked, *, needs_watermark: bool) -> StreamClock:
-    """Returns the clock of a source. Without ``needs_watermark``, it only leaves out events that come again."""
+    """Returns a source's event-time settings. Without ``needs_watermark``, they serve only to drop repeated events."""
     clock = StreamClock(None if clocked.step.max_ahead < 0 else clocked.step.max_ahead)
     return _with_unfiltered(clock, clocked) if needs_watermark else clock
 
 
 def _with_unfiltered(clock: StreamClock, clocked: Clocked) -> StreamClock:
-    """Adds the steps up to the clock without their filters, if there are filters and native code can take the rest."""
+    """Adds the steps that compute the event times of rows which a filter drops before ``with_time``.
+
+    Returns ``clock`` unchanged if there is no such filter, or if the other steps cannot run natively.
+    """
     node = clocked.input
     steps = list[row_spec.RowStep]()
     has_filter = False
