@@ -21,80 +21,85 @@ def show_sizing(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool = False
     """Returns lines of text about inputs and tasks, workers, memory and intermediate files.
 
     Args:
-        is_elsewhere: whether the job runs on a cluster, whose workers have their own number and memory.
+        is_elsewhere: whether the job runs on a cluster, which determines the number of workers and their memory.
     """
     dry_runs = [stage.kind.dry_run(graph, index, sizing) for index, stage in enumerate(graph.stages)]
     lines = _show_inputs(graph, sizing, [dry_run.map_output for dry_run in dry_runs])
     for dry_run in dry_runs:
         lines += dry_run.lines
     lines += _show_idle_slots(graph, sizing, is_elsewhere=is_elsewhere)
-    here = f"{sizing.workers or 'none: in this process'}"
-    there = f"those of the cluster; the tasks above assume {sizing.slots}"
-    lines.append(f"workers    {there if is_elsewhere else here}")
-    beside = "" if sizing.tmp_estimate is not None else " plus what user functions hold"
+    local_workers = f"{sizing.workers or 'none: in this process'}"
+    cluster_workers = f"those of the cluster; the tasks above assume {sizing.slots}"
+    lines.append(f"workers    {cluster_workers if is_elsewhere else local_workers}")
+    user_memory = "" if sizing.tmp_estimate is not None else " plus what user functions hold"
     lines.append(
-        f"memory     at most {show_size(sizing.memory)}{beside}, {show_size(sizing.share)} per task; the minimum is "
-        f"{show_size(sizing.memory_least)}"
+        f"memory     at most {show_size(sizing.memory)}{user_memory}, {show_size(sizing.share)} per task; the "
+        f"minimum is {show_size(sizing.memory_least)}"
     )
     limit = "no limit" if sizing.tmp_limit is None else f"limit {show_size(sizing.tmp_limit)}"
-    most = "intermediate files of unknown size"
+    disk_use = "intermediate files of unknown size"
     if sizing.tmp_estimate is not None:
-        unknown = " plus those for streams" if sizing.has_streams else ""
+        stream_suffix = " plus those for streams" if sizing.has_streams else ""
         bound = "at most" if sizing.is_tmp_bounded else "about"
-        most = f"{bound} {show_size(sizing.tmp_estimate)} of intermediate files{unknown}"
-    lines.append(f"tmp        {most}, {limit}")
+        disk_use = f"{bound} {show_size(sizing.tmp_estimate)} of intermediate files{stream_suffix}"
+    lines.append(f"tmp        {disk_use}, {limit}")
     return "\n".join(lines)
 
 
 def show_exchange(stage: Stage, partitions: int, runs: str, tasks: str, work: str) -> list[str]:
-    """Returns the lines about the shuffle and the reduce tasks of a stage, as far as it has them itself.
+    """Returns the dry-run lines for a stage's shuffle and reduce tasks, omitting any that another stage performs.
 
     Args:
-        runs, tasks, work: what its run files hold, how many reduce tasks it has, and what these do.
+        runs: a description of the contents of its run files.
+        tasks: the number of reduce tasks, as text.
+        work: a description of what the reduce tasks do.
     """
     assert stage.exchange is not None
     lines = []
     if not isinstance(stage.sources[0].read, Shuffled):
-        how = "by key range" if stage.exchange.by == "range" else "by key hash"
-        lines.append(f"shuffle    {partitions:,} partition{'s' if partitions != 1 else ''} {how}: {runs} on disk")
+        partitioning = "by key range" if stage.exchange.by == "range" else "by key hash"
+        lines.append(
+            f"shuffle    {partitions:,} partition{'s' if partitions != 1 else ''} {partitioning}: {runs} on disk"
+        )
     if not isinstance(stage.emit, Runs):
         lines.append(f"reduce     {tasks}: {work}")
     return lines
 
 
 def show_tasks(count: int) -> str:
-    """Returns a number of tasks with its noun."""
+    """Formats a task count, such as ``1 task`` or ``2,000 tasks``."""
     return f"{count:,} task{'s' if count != 1 else ''}"
 
 
 def _show_idle_slots(graph: StageGraph, sizing: Sizing, *, is_elsewhere: bool) -> list[str]:
-    """Returns a hint if a shuffle has fewer Parquet or Arrow parts than there are slots. Tasks cannot share those."""
+    """Returns a hint if slots stay idle because there are too few Parquet or Arrow parts, each written by one task."""
     for index, stage in enumerate(graph.stages):
         tables = [lines for lines in graph.files_of(index) if lines.table is not None]
         if not tables or stage.exchange is None or stage.exchange.partitions is not None:
             continue
         text_bytes = sum(splits.text_bytes for splits in sizing.splits.values())
         parts = sizing.partitions.get(index) or parts_of(tables) or reducers(text_bytes)
-        what = f"hint       one task writes each {tables[0].format.title()} part, so only {parts:,}"
+        prefix = f"hint       one task writes each {tables[0].format.title()} part, so only {parts:,}"
         if is_elsewhere:
-            return [f"{what} can run at a time: set -R (reducers=) to the cluster's slots, if it has more"]
-        if sizing.workers and parts < (wanted := min(sizing.slots, PARTITIONS_LIMIT)):
-            return [f"{what} of {sizing.slots:,} slots can write: -R {wanted} (reducers={wanted}) fills them"]
+            return [f"{prefix} can run at a time: set -R (reducers=) to the cluster's slots, if it has more"]
+        if sizing.workers and parts < (suggestion := min(sizing.slots, PARTITIONS_LIMIT)):
+            return [f"{prefix} of {sizing.slots:,} slots can write: -R {suggestion} (reducers={suggestion}) fills them"]
     return []
 
 
 def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> list[str]:
+    """Returns the ``input``, ``map`` and ``scan`` lines of a dry run."""
     lines = []
     ranges = [source.messages for source in sizing.inputs if source.messages is not None]
-    message_bytes = sum([one.size for one in ranges])
+    message_bytes = sum([offset_range.size for offset_range in ranges])
     streams = sum(source.is_stream for source in sizing.inputs)
     files = len(sizing.inputs) - streams - len(ranges)
     if sizing.splits and (files or streams or not ranges):
-        more = f", {streams} stream{'s' if streams != 1 else ''}" if streams else ""
+        stream_suffix = f", {streams} stream{'s' if streams != 1 else ''}" if streams else ""
         file_bytes = sizing.input_bytes - message_bytes
-        lines.append(f"input      {files:,} file{'s' if files != 1 else ''}, {file_bytes:,} bytes{more}")
+        lines.append(f"input      {files:,} file{'s' if files != 1 else ''}, {file_bytes:,} bytes{stream_suffix}")
     if ranges:
-        offsets = sum([one.end - one.start for one in ranges])
+        offsets = sum([offset_range.end - offset_range.start for offset_range in ranges])
         partitions = f"{len(ranges):,} partition{'s' if len(ranges) != 1 else ''}"
         lines.append(f"input      {partitions}, {offsets:,} offsets, about {message_bytes:,} bytes")
     items = [source.read for stage in graph.stages for source in stage.sources if isinstance(source.read, Objects)]
@@ -103,8 +108,8 @@ def _show_inputs(graph: StageGraph, sizing: Sizing, map_outputs: list[str]) -> l
         bound = "about" if splits.is_equal else "at most"
         size = f"{bound} {splits.split_bytes:,} bytes each" if splits.split_bytes else "one per file"
         source = graph.stages[index].sources[number]
-        what = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_outputs[index]
-        lines.append(f"map        {show_tasks(len(splits.tasks))}, {size}: {what}")
+        contents = "documents" if isinstance(source.read, Documents) else _show_files(source) + map_outputs[index]
+        lines.append(f"map        {show_tasks(len(splits.tasks))}, {size}: {contents}")
         if splits.scan is not None:
             lines.append(f"scan       {_show_scan(splits.scan, len(splits.inputs))}")
     return lines
@@ -128,8 +133,8 @@ def _show_files(source: Source) -> str:
 def _show_keys(keys: KeyExtraction) -> str:
     if keys.tokenizer == "lines":
         return "lines" + (" (lower)" if keys.lower else "")
-    about = f"({keys.tokenizer}{', lower' if keys.lower else ''}{', without stop words' if keys.stop_words else ''})"
+    options = f"({keys.tokenizer}{', lower' if keys.lower else ''}{', without stop words' if keys.stop_words else ''})"
     if not keys.ngrams and not keys.cross_lines:
-        return f"words {about}"
+        return f"words {options}"
     sizes = f"{keys.n_min}" if keys.n_min == keys.n_max else f"{keys.n_min}-{keys.n_max}"
-    return f"{sizes}-grams {about}{', across lines' if keys.cross_lines else ''}"
+    return f"{sizes}-grams {options}{', across lines' if keys.cross_lines else ''}"

@@ -1,6 +1,6 @@
 """Renders stages as the text of ``explain()``: their operators, and which of them run in Python.
 
-Each kind of stage makes its own :class:`StageText`, with the help of the functions here.
+Each kind of stage builds its own :class:`StageText` with the helpers in this module.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 IN_PYTHON = " [python]"
-"""Follows each operator that runs in Python."""
+"""The suffix that marks an operator as running in Python."""
 
 
 class StageText(NamedTuple):
@@ -28,8 +28,8 @@ class StageText(NamedTuple):
     Attributes:
         tier: ``native``, or ``python:`` and the reason.
         maps: the operators of each source.
-        reduce: those of its reduce tasks; None if it has none.
-        emit: its output.
+        reduce: the operators of the reduce tasks; None if there are none.
+        emit: the stage's output.
         remarks: lines about what may happen at run time, each with its label.
     """
 
@@ -78,9 +78,9 @@ def show_source(
     """Returns the text of a source's map tasks.
 
     Args:
-        scan, combiner: the texts before and behind its operators.
-        native_count: how many first operators the kernels run.
-        is_translated: the mapper machine runs all of them.
+        scan, combiner: the text to show before and after the source's operators.
+        native_count: the number of leading operators that the kernels run.
+        is_translated: all operators were translated to run on the native mapper machine.
     """
     if isinstance(source.read, Shuffled):
         return scan
@@ -103,12 +103,12 @@ def marked(text: str, in_python: bool) -> str:
 
 
 def joined(texts: Iterable[str]) -> str:
-    """Returns the texts of consecutive operators as one."""
+    """Joins the non-empty descriptions of consecutive operators into one line."""
     return " ▸ ".join(filter(None, texts))
 
 
 def _opaque_type(graph: StageGraph, index: int) -> str:
-    """Returns the type of an object that the functions of a stage reach, and that has no fingerprint; else empty."""
+    """Returns the type name of an object that a stage's functions use but that cannot be fingerprinted, or ""."""
     from mrcore.engine.python.fingerprint import opaque_type
 
     plans = graph.stages[index].kind.task_plans(graph, index)

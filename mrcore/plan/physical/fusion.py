@@ -2,9 +2,9 @@
 
 The kernels run a map task's operators in one of three ways, or not at all:
 
-- *writing*: all of them, up to the rows in the task's output;
-- *pairing*: all of them, up to the shuffle records of a sort, top-N or join;
-- *feeding*: the first ones, whose rows then become Python objects for the rest.
+- *writing*: they run all operators and write the task's output;
+- *pairing*: they run all operators and produce the key-value shuffle records of a sort, top-N or join;
+- *feeding*: they run the leading operators, and pass the rows to the remaining operators as Python objects.
 
 They run a reduce task's operators if they can merge the shuffled rows and write the result. In each case the task
 keeps the Python steps as a fallback for batches that the kernels reject; see :mod:`mrcore.engine.python.row_output`.
@@ -51,21 +51,24 @@ Columns = tuple[Column, ...]
 
 
 class Scanned(NamedTuple):
-    """What the operators of a source need of the rows that it scans."""
+    """The columns that a source must read to serve its operators."""
 
     columns: Columns
-    is_whole: bool  # they need whole rows, including JSON keys that are not in the schema
+    is_whole: bool  # whole rows are needed, including JSON keys that are not in the schema
 
 
 class NativeSteps(NamedTuple):
-    """Row steps, and the columns that come out of them."""
+    """A sequence of native row steps and its output columns."""
 
     steps: tuple[RowStep, ...]
     columns: Columns
 
 
 def _cached(derive: Callable[[Part], T]) -> Callable[[Part], T]:
-    """Keeps what a function derives in its source or stage. Lowering, sizing, the history and the run ask for it."""
+    """Memoizes a function of a source or stage in that object's ``__dict__``.
+
+    Lowering, sizing, the job history and the runtime all ask for the same results.
+    """
 
     @functools.wraps(derive)
     def cached(part: Part) -> T:
@@ -85,23 +88,24 @@ def scanned(source: Source) -> Scanned:
     read = source.read
     assert isinstance(read, Rows | MaterializedRows)
     if source.row_batches is not None:
-        # pyarrow gives whole rows of Parquet, and whole lines of JSON show the keys that no column has.
+        # pyarrow reads whole Parquet rows, and whole JSON lines are needed to detect extra keys.
         has_partition_columns = any(column.in_path for column in read.columns)
         is_whole = isinstance(read.form, JsonLines) or (isinstance(read.form, Columnar) and not has_partition_columns)
         return Scanned(read.columns, is_whole and not source.leading_steps)
-    used: set[str] = set()
+    used_names: set[str] = set()
     for operator in source.operators:
         names = operator.columns_read
         if names is None or (isinstance(operator, ColumnValues) and not isinstance(read.form, JsonLines)):
             break
-        used.update(names)
+        used_names.update(names)
         if not operator.keeps_columns:
-            return Scanned(_columns_with(read, used) or read.columns[:1], False)  # rows are counted by a column
+            # Counting rows needs at least one column.
+            return Scanned(_columns_with(read, used_names) or read.columns[:1], False)
     return Scanned(read.columns, True)
 
 
 def _columns_with(read: Rows | MaterializedRows, names: Collection[str]) -> Columns:
-    """Returns the columns of a scan that hold these values, which may be fields inside objects."""
+    """Returns the columns that a scan must read to provide ``names``, which may include nested fields."""
     if isinstance(read, Rows) and isinstance(read.form, Columnar):  # such files store each field as a column
         return tuple([column for column in (*read.columns, *read.inner) if column.name in names])
     prefixes = {name[:end] for name in names for end, character in enumerate(f"{name}.") if character == "."}
@@ -110,22 +114,23 @@ def _columns_with(read: Rows | MaterializedRows, names: Collection[str]) -> Colu
 
 def native_prefix(operators: Sequence[Operator], columns: Columns) -> NativeSteps:
     """Returns the native steps for the longest prefix of the operators that the kernels can run on these columns."""
-    known = {column.name: column for column in columns}
+    schema = {column.name: column for column in columns}
     steps = []
     for operator in operators:
-        step = operator.native_step(known)
-        if step is None or not all(name in known for name in step.columns_read or ()):
-            break  # an unknown name is a path into objects, which only Python follows
+        step = operator.native_step(schema)
+        if step is None or not all(name in schema for name in step.columns_read or ()):
+            break  # an unknown name is a nested field, which only Python can look up
         steps.append(step)
-        take_step(known, step)
-    return NativeSteps(tuple(steps), tuple(known.values()))
+        take_step(schema, step)
+    return NativeSteps(tuple(steps), tuple(schema.values()))
 
 
 def native_steps(operators: Sequence[Operator], columns: Columns, *, are_written: bool = False) -> NativeSteps | None:
-    """Returns the native steps of all operators; None if one has none, or if the kernels cannot hold the result.
+    """Returns the operators as native steps, or None if the kernels cannot run one of them or hold the result.
 
     Args:
-        are_written: the rows go to an output, which also accepts computed lists, except of floats, which may be NaN.
+        are_written: the rows go to an output. Computed lists are then allowed too, except lists of floats, which may
+            contain NaN.
     """
     steps, results = native_prefix(operators, columns)
     if len(steps) < len(operators):
@@ -155,15 +160,17 @@ def native_map(stage: Stage, source: Source) -> RowWriting | RowPairing | None:
 
     If the source has a user function on batches, the kernels run only the operators after it.
     """
-    emit = stage.emit if stage.exchange is None else None  # all that the result depends on besides the source
-    known = source.__dict__.get("native_map")
-    if known is None or known[0] is not emit:
-        known = (emit, _native_map(source, emit))
-        source.__dict__["native_map"] = known
-    return cast("RowWriting | RowPairing | None", known[1])
+    # The cache key: the result depends only on this and the source.
+    emit = stage.emit if stage.exchange is None else None
+    cache_entry = source.__dict__.get("native_map")
+    if cache_entry is None or cache_entry[0] is not emit:
+        cache_entry = (emit, _native_map(source, emit))
+        source.__dict__["native_map"] = cache_entry
+    return cast("RowWriting | RowPairing | None", cache_entry[1])
 
 
 def _native_map(source: Source, emit: Emit | None) -> RowWriting | RowPairing | None:
+    """Computes :func:`native_map` without caching. ``emit`` is None if the rows go to a shuffle."""
     operators = source.operators
     if (batches := source.row_batches) is not None:
         columns = batches.columns
@@ -174,23 +181,24 @@ def _native_map(source: Source, emit: Emit | None) -> RowWriting | RowPairing | 
         return None
     if emit is not None:
         return _writing(operators, columns, emit)
-    # Before a shuffle, the last operator is the key. It packs the rows that the others produce.
+    # Before a shuffle, the last operator is the shuffle key, which encodes the rows that the others produce.
     if (key := source.key) is None or (native := native_steps(operators[:-1], columns)) is None:
         return None
     return key.pairing(columns, native.steps, native.columns)
 
 
 def feeding(source: Source) -> RowFeeding | None:
-    """Returns the first steps of a source that the kernels run before its rows become objects; None: there are none."""
+    """Returns the leading steps that the kernels run before a source's rows become Python objects, or None."""
     if not isinstance(source.read, Rows | MaterializedRows) or source.row_batches is not None:
         return None
     columns = scanned(source).columns
     if isinstance(source.read.form, Columnar) and not all(is_native_type(column.type) for column in columns):
-        return None  # the kernels have these values as text, which loses their types
+        return None  # the kernels hold these values as text, which loses their types
     fields = _fields_read(source, columns)
     steps = []
     for operator, step in zip(source.operators, native_prefix(source.operators, (*columns, *fields)).steps):  # noqa: B905
-        # A feed reports each row at its position in the input, so no step may add rows. Nor does it unpack JSON keys.
+        # Each fed row is reported at its input position, so no step may add rows. Feeding does not unpack extra JSON
+        # keys either.
         if isinstance(operator, Lookup | Explode | RestoreOtherKeys) or _replaces(operator, fields):
             break
         steps.append(step)
@@ -198,47 +206,52 @@ def feeding(source: Source) -> RowFeeding | None:
 
 
 def _fields_read(source: Source, columns: Columns) -> Columns:
-    """Returns the fields inside objects that the first filters and projections of a source read, besides columns."""
+    """Returns the nested fields, other than ``columns``, that a source's leading filters and projections read."""
     if not isinstance(source.read, Rows) or not source.read.inner:
         return ()
-    used: set[str] = set()
+    used_names: set[str] = set()
     for operator in source.operators:
         if not isinstance(operator, Where | Select):
             break
-        used.update(operator.columns_read)
-    used.difference_update(column.name for column in columns)
-    return tuple([field for field in source.read.inner if field.name in used])
+        used_names.update(operator.columns_read)
+    used_names.difference_update(column.name for column in columns)
+    return tuple([field for field in source.read.inner if field.name in used_names])
 
 
 def _replaces(operator: Operator, fields: Columns) -> bool:
-    """Whether an operator gives new values to one of these fields, or to the object that has it."""
-    replaced = dict(operator.columns) if isinstance(operator, Select) else {}
-    return any(field.path[0] in replaced or field.name in replaced for field in fields)
+    """Whether an operator overwrites one of these nested fields, or the column that contains it."""
+    assigned_columns = dict(operator.columns) if isinstance(operator, Select) else {}
+    return any(field.path[0] in assigned_columns or field.name in assigned_columns for field in fields)
 
 
 def _writing(operators: Sequence[Operator], columns: Columns, emit: Emit) -> RowWriting | None:
-    """Returns the kernels' arguments for operators of which the last encodes the output; None if they need Python."""
+    """Returns the kernel arguments that run the operators and write ``emit``, or None if they need Python."""
     if not isinstance(emit, Lines) or not operators or not isinstance(operators[-1], EncodeRows):
         return None
-    if emit.format == "jsonl" and not emit.columns:  # any elements, whose bytes are written as text
+    if emit.format == "jsonl" and not emit.columns:  # arbitrary elements, in which bytes are written as text
         return None
     native = native_steps(operators[:-1], columns, are_written=True)
     if native is None:
         return None
-    written = native.columns if emit.format == "rows" else tuple(map(logical_column, native.columns))
-    if emit.columns and _typed_names(written) != _typed_names(emit.columns):
+    output_columns = native.columns if emit.format == "rows" else tuple(map(logical_column, native.columns))
+    if emit.columns and _typed_names(output_columns) != _typed_names(emit.columns):
         return None
-    steps = native.steps if written == native.columns else (*native.steps, *_cells_as_text(native.columns, emit))
+    steps = native.steps if output_columns == native.columns else (*native.steps, *_cells_as_text(native.columns, emit))
     drops_keys = any(isinstance(operator, DropOtherKeys) for operator in operators)
     return RowWriting(columns, steps, emit.format if emit.format in ("jsonl", "tabs") else "csv", drops_keys)
 
 
 def _cells_as_text(columns: Columns, emit: Lines) -> tuple[Select, ...]:
-    """Returns the step that makes text of the cells which an output has as text; none if there are no such."""
+    """Returns the step that converts cell columns (encoded nested or wide values) to text where ``emit`` needs it.
+
+    Returns ``()`` if no column needs converting.
+    """
     values: dict[str, Expression] = {column.name: Col(column.name) for column in columns}
-    for column, written in zip(columns, emit.columns or columns, strict=True):
-        if is_cell(column.type) and (emit.table is None or is_text_in_output(written)):
-            style = "json" if emit.format == "jsonl" else "exact" if emit.table and written.arrow == TEXT else "field"
+    for column, output_column in zip(columns, emit.columns or columns, strict=True):
+        if is_cell(column.type) and (emit.table is None or is_text_in_output(output_column)):
+            style = (
+                "json" if emit.format == "jsonl" else "exact" if emit.table and output_column.arrow == TEXT else "field"
+            )
             kind = "json" if style == "json" else "string"
             values[column.name] = Call("cells.text", (Col(column.name), Lit(style), Lit(kind)))
     return (Select(tuple(values.items())),) if Call in map(type, values.values()) else ()
@@ -253,7 +266,7 @@ def _typed_names(columns: Columns) -> list[tuple[str, str]]:
 
 @_cached
 def native_reduce(stage: Stage) -> tuple[RowMerging, RowWriting] | None:
-    """Returns the kernels' arguments for merging a stage's shuffled rows and for writing them; None if Python must."""
+    """Returns the kernel arguments that merge and write a stage's shuffled rows, or None if that needs Python."""
     if (merged := _merged(stage)) is None:
         return None
     merging, columns = merged
@@ -281,7 +294,10 @@ def _merged(stage: Stage) -> tuple[RowMerging, Columns] | None:
 
 
 def pairing_of(stage: Stage, source: Source) -> RowPairing | None:
-    """Returns how the kernels make the shuffle records of a source, in this stage or in one whose shuffle it shares."""
+    """Returns the kernel arguments that produce a source's shuffle records, or None if Python produces them.
+
+    For a shared shuffle, these come from the source of the stage that performs it.
+    """
     if isinstance(source.read, Shuffled) and source.read.source is not None:
         source = source.read.source
     native = native_map(stage, source) if source.key is not None else None

@@ -35,44 +35,48 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, Stage
 
 TASKS_MAX = 1 << 20
-SLOW_BYTES = 64 * config.MIB  # of a compressed file that takes seconds to unpack
-DENSITY = 2  # as many bytes of text take as long as one of a compressed column
-WORK_MARGIN = 4  # the steps behind a scan may take much longer than it does, and should still keep many cores busy
-STREAM_BYTES = 256 * config.MIB  # what a stream of rows is taken for that does not end soon
+SLOW_BYTES = 64 * config.MIB  # a compressed file of this size takes seconds to decompress
+DENSITY = 2  # one byte of a compressed column takes as long as this many bytes of text
+WORK_MARGIN = 4  # the steps after a scan may take much longer than the scan, and should still keep many cores busy
+STREAM_BYTES = 256 * config.MIB  # the assumed size of piped rows that do not end within the look-ahead
 
-PYTHON_COST = 8  # a byte that Python processes counts as so many, where a job is found small or not
+PYTHON_COST = 8  # the weight of a byte processed in Python, when deciding whether a job is small
 PYTHON_SPLIT_MIN = config.MIB
 PYTHON_SPLIT_MAX = 64 * config.MIB
 """Python takes about a hundred times as long per byte as native code, so its splits are smaller."""
-PYTHON_EQUAL_MIN = 256 * config.KIB  # the smallest of equal splits
+PYTHON_EQUAL_MIN = 256 * config.KIB  # the minimum size when the input is divided into equal splits
 
 
 class Splits(NamedTuple):
-    """The map tasks of one source of text."""
+    """The inputs of one source, and their division into map tasks."""
 
     inputs: list[Input]
     tasks: list[tuple[Span, ...]]
     split_bytes: int  # 0: one task per file
     size: int  # bytes of the inputs whose size is known
     is_known: bool  # none of the inputs is a stream
-    found: tuple[Input, ...] = ()  # all inputs, if a condition on the names of folders has left out some
-    slow: tuple[bytes, ...] = ()  # large files that one process unpacks; of bgzip's files, all workers unpack some
-    density: int = 1  # bytes of text for each byte of the inputs, about: Parquet is compressed inside
-    is_equal: bool = False  # the tasks are equal, and their number follows the slots; else split_bytes is their limit
-    logs: tuple[dict[bytes, FileState], ...] = ()  # the files of each rotated log, if a stream's cut names the inputs
+    found: tuple[Input, ...] = ()  # all inputs, if partition pruning has removed some
+    slow: tuple[bytes, ...] = ()  # large files that one process must decompress; bgzip would let all workers share them
+    density: int = 1  # approximate bytes of text per input byte; Parquet is compressed internally
+    # The splits are equal and their number depends on the slots; otherwise split_bytes is a maximum.
+    is_equal: bool = False
+    # The files of each rotated log, if a stream's source offsets define the inputs.
+    logs: tuple[dict[bytes, FileState], ...] = ()
     scan: ParquetScan | None = None  # if the files are Parquet
-    needs_pyarrow: bool = False  # to read some of the files
-    places: Mapping[bytes, bytes] | None = None  # of intermediate files: where each is, by its made-up path
-    work_bytes: int | None = None  # of text that would take as long as a native scan of large Parquet files, about
+    needs_pyarrow: bool = False  # some of the files must be read with pyarrow
+    # For intermediate files: the real location of each, by its virtual path.
+    places: Mapping[bytes, bytes] | None = None
+    # For large Parquet files: the bytes of text that would take about as long as the native scan.
+    work_bytes: int | None = None
 
     @property
     def text_bytes(self) -> int:
-        """About as many bytes as the same rows have as text. It decides how many part files there are."""
+        """The approximate size of the rows as text, which determines the number of part files."""
         return self.size * self.density
 
     @property
     def packings(self) -> dict[str, bytes]:
-        """The packings of the inputs, each with the path of one that has it. Of a stream, also that of its bytes."""
+        """An example path for each packing (compression or encoding) of the inputs, including the contents of pipes."""
         paths = {source.packing: source.path for source in self.inputs}
         for source in self.inputs if STREAM in paths else ():
             if source.packing == STREAM and not source.raw:
@@ -86,14 +90,14 @@ def python_split(input_bytes: int) -> int:
 
 
 def equal_count(input_bytes: int, slots: int, *, is_native: bool, is_grouped: bool = False) -> int:
-    """Returns into how many equal splits so many bytes of text are divided."""
+    """Returns the number of equal splits for ``input_bytes`` of text."""
     if is_native:
         return config.split_count(input_bytes, slots, is_grouped=is_grouped)
     return config.split_count(input_bytes, slots, PYTHON_EQUAL_MIN, PYTHON_SPLIT_MAX)
 
 
 def is_read_natively(stage: Stage, source: Source) -> bool:
-    """Whether map tasks run no Python function for each record of a source."""
+    """Whether map tasks process a source without calling Python for each record."""
     if not stage.kind.may_run_python:
         return True
     if not isinstance(source.read, Rows | MaterializedRows):
@@ -104,10 +108,10 @@ def is_read_natively(stage: Stage, source: Source) -> bool:
 
 
 def native_work_bytes(splits: Splits, size: int, margin: int = WORK_MARGIN, speedup: int = 1) -> int:
-    """Returns ``size``, or less if the native scan decodes only few columns of local Parquet files.
+    """Returns ``size``, reduced if the native scan decodes only a few columns of local Parquet files.
 
     Args:
-        margin, speedup: the stage takes ``margin / speedup`` times as long as its scan's estimate says.
+        margin, speedup: the stage is assumed to take ``margin / speedup`` times as long as its scan.
     """
     if splits.scan is None or splits.scan.by_pyarrow or any(source.copy for source in splits.inputs):
         return size
@@ -123,12 +127,12 @@ def find_source(
     snapshots: Snapshots | None = None,
     looks: bool = False,
 ) -> Splits:
-    """Finds the inputs of a source; they have no tasks yet.
+    """Finds the inputs of a source, and returns them as :class:`Splits` without tasks.
 
     Args:
-        where: conditions on rows, without which nobody needs them.
-        snapshots: of the job's files, which may grow; None: the files must stay as they are.
-        looks: the packing of small files has to be known, too.
+        where: conditions that all needed rows satisfy, used to prune partitions.
+        snapshots: pins the state of the job's files, which may then grow; None: the files must not change.
+        looks: detect the compression and encoding of small files too.
 
     Raises:
         InputError: see :func:`mrcore.formats.discovery.inputs.find_inputs`.
@@ -140,18 +144,21 @@ def find_source(
         return splits_of(ranges.inputs_of(messages, files.cut), files, where=())
     if isinstance(files, RawDocuments):
         return splits_of(find_inputs(files.paths, raw=files.raw), files, where=())
-    is_fine = options.split is not None and options.split < LOOK_BYTES  # then small files may be cut
+    has_small_splits = options.split is not None and options.split < LOOK_BYTES  # then even small files may be split
     logs = _files_of(files.cut) if files.cut else []
     states = {path: state for log in logs for path, state in log.items()}
-    stated = files.encoding if isinstance(files, Text) and files.form is None else None
-    stated = options_of(files.paths).decoding.partition(":")[0] or stated
-    is_foreign = stated is not None and codecs.lookup(stated).name not in ("utf-8", "utf-8-sig", "ascii")
-    look = looks or files.form is not None or is_fine or is_foreign or bool(states)
-    inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=look)
-    other_marks = [mark for mark in UNICODE if is_foreign and not str(stated).startswith(mark)]
-    if marked := next((source for source in inputs if source.packing in other_marks), None):
-        how = "mrcore reads it as UTF-8: write encoding='utf-8'"
-        raise InputError(f"not {stated}, but {marked.packing} by its byte order mark: {shown(marked.path)}: {how}")
+    encoding = files.encoding if isinstance(files, Text) and files.form is None else None
+    encoding = options_of(files.paths).decoding.partition(":")[0] or encoding
+    is_not_utf8 = encoding is not None and codecs.lookup(encoding).name not in ("utf-8", "utf-8-sig", "ascii")
+    inspects_files = looks or files.form is not None or has_small_splits or is_not_utf8 or bool(states)
+    inputs = find_inputs(states if files.cut else files.paths, raw=files.raw, look=inspects_files)
+    conflicting_boms = [mark for mark in UNICODE if is_not_utf8 and not str(encoding).startswith(mark)]
+    if mismatch := next((source for source in inputs if source.packing in conflicting_boms), None):
+        remedy = "mrcore reads it as UTF-8: write encoding='utf-8'"
+        raise InputError(
+            f"the file is not {encoding}, but {mismatch.packing} by its byte order mark: {shown(mismatch.path)}: "
+            f"{remedy}"
+        )
     if files.form is not None and not isinstance(files.form, Columnar):
         check_rows_are_text(inputs)
     if states:
@@ -167,14 +174,14 @@ def find_source(
 
 
 def splits_of(inputs: list[Input], files: Text | Rows, *, where: tuple[Expression, ...]) -> Splits:
-    """Does what :func:`find_source` does, for inputs that are known."""
+    """Returns :class:`Splits` without tasks for the given inputs, after pruning partitions by ``where``."""
     unpruned: tuple[Input, ...] = ()
     if isinstance(files, Rows) and where and any(column.in_path for column in files.columns):
         from mrcore.plan.folder_columns import wanted_inputs
 
-        if len(wanted := wanted_inputs(inputs, files.columns, where)) < len(inputs):
+        if len(matching_inputs := wanted_inputs(inputs, files.columns, where)) < len(inputs):
             unpruned = tuple(inputs)
-            inputs = wanted
+            inputs = matching_inputs
     density = EXPANSION if isinstance(files.form, Columnar) and file_format(files.form).is_compressed else 1
     size = sum([source.bytes for source in inputs])
     is_known = not any(source.is_stream for source in inputs)
@@ -182,7 +189,7 @@ def splits_of(inputs: list[Input], files: Text | Rows, *, where: tuple[Expressio
 
 
 def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
-    """Adds to the inputs of a source how they are read, if they are columnar."""
+    """Returns the splits with the scan method (native or pyarrow) and work estimate of columnar inputs filled in."""
     assert isinstance(source.read, Text | Rows)
     if isinstance(source.read, Documents) or not isinstance(source.read.form, Parquet):
         return splits._replace(needs_pyarrow=isinstance(source.read.form, Columnar))
@@ -194,7 +201,10 @@ def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
 
 
 def scan_work_bytes(splits: Splits, stage: Stage, source: Source, *, is_collected: bool = False) -> int | None:
-    """See :mod:`mrcore.plan.physical.scan_work`. Joins and lists make further rows, so they get no estimate."""
+    """Returns the cost of a large native Parquet scan in equivalent bytes of text, or None if there is no estimate.
+
+    See :mod:`mrcore.plan.physical.scan_work`. Sources with joins or explodes add rows, so they get no estimate.
+    """
     read = source.read
     if splits.size <= config.SMALL_INPUT or splits.needs_pyarrow or any(file.copy for file in splits.inputs):
         return None
@@ -211,14 +221,15 @@ def scan_work_bytes(splits: Splits, stage: Stage, source: Source, *, is_collecte
     return scan_work(splits.inputs, read.form, columns, conditions_on(stage, source))
 
 
-def with_scan_memory(splits: Splits, most: int) -> Splits:
-    """Tells the tasks of a Parquet source whether their splits are balanced, and how many bytes their scan may hold."""
+def with_scan_memory(splits: Splits, max_bytes: int) -> Splits:
+    """Returns Parquet splits with each span given its balanced split size and the memory that its reader may use."""
     if splits.scan is None:
         return splits
-    held = 0 if splits.needs_pyarrow else min(splits.scan.bytes, most) + splits.scan.footer_bytes
-    balanced = splits.split_bytes if splits.is_equal else 0
+    reader_bytes = 0 if splits.needs_pyarrow else min(splits.scan.bytes, max_bytes) + splits.scan.footer_bytes
+    balanced_bytes = splits.split_bytes if splits.is_equal else 0
     tasks = [
-        tuple([replace(span, balanced_bytes=balanced, reader_bytes=held) for span in spans]) for spans in splits.tasks
+        tuple([replace(span, balanced_bytes=balanced_bytes, reader_bytes=reader_bytes) for span in spans])
+        for spans in splits.tasks
     ]
     return splits._replace(tasks=tasks)
 
@@ -245,7 +256,7 @@ def split_inputs(
         uncut: the paths of compressed files that must not be read in pieces.
 
     Raises:
-        UsageError: the splits would be too many.
+        UsageError: there would be too many splits.
     """
     inputs = splits.inputs
     total = splits.size
@@ -253,13 +264,13 @@ def split_inputs(
     size = split if split is not None else config.split_size(total) // density if is_native else python_split(total)
     if size and total // size > TASKS_MAX:
         raise UsageError(f"too many map tasks: {total // size:,} splits of {size:,} bytes: write a larger --split")
-    whole = in_order or (isinstance(files, Text) and files.keys.cross_lines)
+    reads_whole_files = in_order or (isinstance(files, Text) and files.keys.cross_lines)
     continuing = _continuing(inputs, splits.logs) if in_order and splits.logs else ()
     if isinstance(files, Text) and files.keys.delimiter:  # the pieces of a compressed file end at LF
         uncut = {source.path for source in inputs if source.packing}
 
     def has_entries(source: Input) -> bool:
-        """Whether a task could begin in the middle of a compressed file: in CSV it cannot know what is in quotes."""
+        """Whether a task may start in the middle of a compressed file. In CSV, the quoting state would be unknown."""
         is_recoded = _is_recoded(files) or source.packing in (RECODED, *UNICODE)
         return not isinstance(files.form, Csv) and not is_recoded
 
@@ -268,6 +279,7 @@ def split_inputs(
 
         return find_entries(source) if has_entries(source) else ()
 
+    # Use splits of a fixed size where required. Otherwise divide the estimated work into equal splits for the slots.
     is_fixed = slots is None or split is not None or bool(continuing) or any(file.packing == STREAM for file in inputs)
     if slots is None or is_fixed:
         tasks = plan_splits(
@@ -275,7 +287,7 @@ def split_inputs(
             size or 1,
             per_file=size == 0,
             taper=split is None,
-            whole=whole,
+            whole=reads_whole_files,
             entries_of=entries_of,
             continuing=continuing,
             uncut=uncut,
@@ -286,19 +298,27 @@ def split_inputs(
             work = min(work, WORK_MARGIN * splits.work_bytes + FILE_COST * len(inputs))
         count = equal_count(work, slots, is_native=is_native, is_grouped=is_grouped)
         if is_native and native_work_bytes(splits, work) < min(work, 2 * slots * config.SPLIT_MIN):
-            count = min(count, slots)  # on a few columns, a second wave costs more set-up than its balance saves
-        equal = max(1, -(-total // count))
-        tapered = slots if count >= 2 * slots > 2 else 0
+            # With few columns, starting a second wave of tasks costs more than its better balance saves.
+            count = min(count, slots)
+        equal_size = max(1, -(-total // count))
+        tapered_count = slots if count >= 2 * slots > 2 else 0
         tasks = plan_equal_splits(
-            inputs, count, min(size, equal), tapered=tapered, whole=whole, entries_of=entries_of, uncut=uncut
+            inputs,
+            count,
+            min(size, equal_size),
+            tapered=tapered_count,
+            whole=reads_whole_files,
+            entries_of=entries_of,
+            uncut=uncut,
         )
-        size = equal
+        size = equal_size
     if schemas := options_of(files.paths).schemas:
         tasks = [tuple([replace(span, schemas=schemas) if span.copy else span for span in spans]) for spans in tasks]
-    serial = {spans[0].document for spans in tasks if spans[0].needs_unpacker and not spans[0].is_growing}
-    large = [inputs[at] for at in sorted(serial) if (inputs[at].size or 0) >= SLOW_BYTES]
-    slow = [source.path for source in large if not source.is_stream and has_entries(source)]
-    return splits._replace(tasks=tasks, split_bytes=size, slow=tuple(slow), is_equal=not is_fixed)
+    # Record the large files that a single process has to decompress.
+    serial_indexes = {spans[0].document for spans in tasks if spans[0].needs_unpacker and not spans[0].is_growing}
+    large_inputs = [inputs[index] for index in sorted(serial_indexes) if (inputs[index].size or 0) >= SLOW_BYTES]
+    slow_paths = [source.path for source in large_inputs if not source.is_stream and has_entries(source)]
+    return splits._replace(tasks=tasks, split_bytes=size, slow=tuple(slow_paths), is_equal=not is_fixed)
 
 
 def _is_recoded(files: Text | Rows) -> bool:
@@ -309,20 +329,24 @@ def _is_recoded(files: Text | Rows) -> bool:
 
 
 def _files_of(cut: bytes) -> list[dict[bytes, FileState]]:
+    """Returns the files of each log, with their states, at a stream's encoded source offsets."""
     from mrcore.connectors.files.cut import Cut, find_logs
 
     return find_logs(Cut.decode(cut))
 
 
 def _continuing(inputs: list[Input], logs: Sequence[dict[bytes, FileState]]) -> set[bytes]:
-    """Returns the paths of the inputs with text that follow another such one of their log."""
+    """Returns the paths of the non-empty inputs that follow another non-empty file of the same rotated log."""
     numbers = {path: number for number, log in enumerate(logs) for path in log}
     paths = [source.path for source in inputs if source.bytes]
     return {path for last, path in itertools.pairwise(paths) if numbers[path] == numbers[last]}
 
 
 def _up_to(source: Input, state: FileState) -> Input:
-    """Returns the beginning of a file that may have more. Tasks get the text behind NUL padding in pieces."""
+    """Returns the input limited to the size recorded in ``state``, since the file may have grown.
+
+    If the file starts with NUL padding, tasks receive the text after the padding in pieces.
+    """
     from mrcore.connectors.files.copies import padding_of
 
     padding = 0 if source.raw else padding_of(source.path)
@@ -334,6 +358,6 @@ def _up_to(source: Input, state: FileState) -> Input:
 
 
 def _looked_at(source: Input) -> Input:
-    """Returns a stream of rows as input that has a size: that of its text, if it was short, else a guess."""
+    """Returns a piped input with a size: the exact size if it ends within the look-ahead, else ``STREAM_BYTES``."""
     stream = streams.looked_at(source.path, LOOK_BYTES)
     return source._replace(size=len(stream.head) if stream.is_whole else STREAM_BYTES, packing=STREAM)
