@@ -249,9 +249,12 @@ def _cells_as_text(columns: Columns, emit: Lines) -> tuple[Select, ...]:
     values: dict[str, Expression] = {column.name: Col(column.name) for column in columns}
     for column, output_column in zip(columns, emit.columns or columns, strict=True):
         if is_cell(column.type) and (emit.table is None or is_text_in_output(output_column)):
-            style = (
-                "json" if emit.format == "jsonl" else "exact" if emit.table and output_column.arrow == TEXT else "field"
-            )
+            if emit.format == "jsonl":
+                style = "json"
+            elif emit.table and output_column.arrow == TEXT:
+                style = "exact"
+            else:
+                style = "field"
             kind = "json" if style == "json" else "string"
             values[column.name] = Call("cells.text", (Col(column.name), Lit(style), Lit(kind)))
     return (Select(tuple(values.items())),) if Call in map(type, values.values()) else ()

@@ -261,7 +261,12 @@ def split_inputs(
     inputs = splits.inputs
     total = splits.size
     density = DENSITY if is_native and isinstance(files.form, Columnar) else 1
-    size = split if split is not None else config.split_size(total) // density if is_native else python_split(total)
+    if split is not None:
+        size = split
+    elif is_native:
+        size = config.split_size(total) // density
+    else:
+        size = python_split(total)
     if size and total // size > TASKS_MAX:
         raise UsageError(f"too many map tasks: {total // size:,} splits of {size:,} bytes: write a larger --split")
     reads_whole_files = in_order or (isinstance(files, Text) and files.keys.cross_lines)
