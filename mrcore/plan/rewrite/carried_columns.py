@@ -1,7 +1,7 @@
-"""Takes columns from a scan to the output in the form in which their files store them.
+"""Carries columns from a scan to the output in their *stored form*, exactly as the input files hold them.
 
-Parquet output uses this for the values that native code has no type for, and copies of CSV for the spelling of numbers.
-The stored form ends at a step that cannot take it along, such as a function or a group.
+Parquet output uses this for values that native code has no type for, and CSV copies use it to preserve the spelling of
+numbers. The stored form is lost at a step that cannot pass it through, such as a user function or an aggregation.
 """
 
 from __future__ import annotations
@@ -42,77 +42,87 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
 _CARRIERS = Where | Order | Best | Limit | Slice | RowIndex | Sample | EventTime | Clocked | LateForDays
-"""The steps that take hidden columns along."""
+"""The steps that pass hidden columns through unchanged."""
 
 
 class Carried(NamedTuple):
-    """The rows of a node, with some columns in their stored form.
+    """A plan that carries some columns in their stored form.
 
     Attributes:
-        node: makes them with the hidden columns.
-        stored: for each of these, the hidden column that has the stored form; without a name if it is in that form.
+        node: the plan, including the hidden columns.
+        stored: for each carried column, the hidden column that holds its stored form. The hidden column's name is empty
+            if the visible column itself is in stored form.
     """
 
     node: Node
     stored: dict[str, Column]
 
 
-def carry_columns(rows: Node, read: Callable[[Table, Mapping[str, bool]], Carried], seen: Iterable[str]) -> Carried:
-    """Returns rows whose steps take some columns along in their stored form, as far as these steps can.
+def carry_columns(
+    rows: Node, read: Callable[[Table, Mapping[str, bool]], Carried], inspected_names: Iterable[str]
+) -> Carried:
+    """Returns the plan rewritten to carry columns in their stored form as far as its steps allow.
 
     Args:
-        read: returns a table with these columns. It also gets the names that steps use, each with whether a step may
-            look at the values. Such a column must be read in both forms.
-        seen: the columns at whose values the consumer of the rows looks.
+        read: rewrites a table scan to read the stored forms. Its second argument maps each column that a step mentions
+            to whether a step may inspect its values. Such a column must be read in both forms.
+        inspected_names: the columns whose values the consumer of ``rows`` inspects.
     """
     nodes = walk(rows)
-    named = _named(nodes, seen)
+    is_inspected = _named(nodes, inspected_names)
     carried: dict[Node, Carried] = {}
     for node in nodes:
         if isinstance(node, Table):
-            carried[node] = read(node, named)
+            carried[node] = read(node, is_inspected)
         else:
-            carried[node] = _carried(node, [carried[below] for below in node.inputs])
+            carried[node] = _carried(node, [carried[source] for source in node.inputs])
     return carried[rows]
 
 
-def _named(nodes: list[Node], at_end: Iterable[str]) -> dict[str, bool]:
-    """Returns the names of the columns that steps name, each with whether one, or the end, may look at its values."""
-    named = dict.fromkeys(at_end, True)
+def _named(nodes: list[Node], inspected_by_sink: Iterable[str]) -> dict[str, bool]:
+    """Returns, for each column that a step mentions, whether any step or the sink may inspect its values."""
+    is_inspected = dict.fromkeys(inspected_by_sink, True)
     for node in reversed(nodes):
-        read = list[str]()
-        passed = list[str]()
+        inspected = list[str]()
+        copied = list[str]()
         if isinstance(node, Select):
-            for name, one in node.columns:
-                if isinstance(one, Col) and not named.get(name):
-                    passed.append(one.name)
-                    named.setdefault(one.name, False)
+            for name, value in node.columns:
+                if isinstance(value, Col) and not is_inspected.get(name):
+                    copied.append(value.name)
+                    is_inspected.setdefault(value.name, False)
                 else:
-                    read += columns_in(one)
+                    inspected += columns_in(value)
         elif isinstance(node, Where):
-            read += columns_in(node.condition)
+            inspected += columns_in(node.condition)
         elif isinstance(node, Explode):
-            read += node.step.names
+            inspected += node.step.names
         elif isinstance(node, Order):
-            read += [name for name, _ in node.by]
+            inspected += [name for name, _ in node.by]
         elif isinstance(node, Best):
-            read += [*node.by, *[name for name, _ in node.order]]
+            inspected += [*node.by, *[name for name, _ in node.order]]
         elif isinstance(node, EventTime | Clocked):
             clock = node.clock if isinstance(node, EventTime) else node.step
-            read += [clock.time, *clock.ids]
+            inspected += [clock.time, *clock.ids]
         elif isinstance(node, Over):
-            read += node.step.operands
+            inspected += node.step.operands
             if isinstance(node.step, SingleJoin):
-                read += [*node.step.right_operands, *[old for new, old in node.step.taken if named.get(new)]]
+                inspected += [
+                    *node.step.right_operands,
+                    *[old for new, old in node.step.taken if is_inspected.get(new)],
+                ]
         elif isinstance(node, Join):
-            read += [*node.left_on, *node.right_on, *[name.removesuffix(node.suffix) for name in named if named[name]]]
-        named |= dict.fromkeys(read, True)
-        named |= dict.fromkeys([name.partition(".")[0] for name in (*read, *passed) if "." in name], True)
-    return named
+            inspected += [
+                *node.left_on,
+                *node.right_on,
+                *[name.removesuffix(node.suffix) for name in is_inspected if is_inspected[name]],
+            ]
+        is_inspected |= dict.fromkeys(inspected, True)
+        is_inspected |= dict.fromkeys([name.partition(".")[0] for name in (*inspected, *copied) if "." in name], True)
+    return is_inspected
 
 
 def _carried(node: Node, inputs: list[Carried]) -> Carried:
-    """Returns a node that takes the stored columns of its inputs along; the node itself if it cannot."""
+    """Returns the node rewritten to carry its inputs' stored columns, or unchanged if it cannot carry them."""
     if not any(rows.stored for rows in inputs):
         return Carried(node, {})
     if isinstance(node, Join):
@@ -124,60 +134,66 @@ def _carried(node: Node, inputs: list[Carried]) -> Carried:
     rows = inputs[0]
     if isinstance(node, Select):
         return _selected(node, rows)
-    if isinstance(node, Order):  # nanoseconds are in their order, too
-        times = {name: one.name for name, one in rows.stored.items() if one.type == "int" and one.name}
-        by = tuple([(times.get(name, name), descends) for name, descends in node.by])
+    if isinstance(node, Order):  # sort timestamps by their stored form, which keeps the nanoseconds
+        stored_times = {
+            name: column.name for name, column in rows.stored.items() if column.type == "int" and column.name
+        }
+        by = tuple([(stored_times.get(name, name), descends) for name, descends in node.by])
         return rows._replace(node=replace(node, input=rows.node, by=by))
     return rows._replace(node=node.reading((rows.node,))) if isinstance(node, _CARRIERS) else Carried(node, {})
 
 
 def _selected(node: Select, rows: Carried) -> Carried:
-    made = dict(node.columns)
-    stored = {name: column for name, column in rows.stored.items() if node.keeps and name not in made}
-    for name, expression in made.items():
+    """Returns a projection that keeps the stored form of the columns that it copies."""
+    expressions = dict(node.columns)
+    stored = {name: column for name, column in rows.stored.items() if node.keeps and name not in expressions}
+    for name, expression in expressions.items():
         if isinstance(expression, Col) and expression.name in rows.stored:
             stored[name] = rows.stored[expression.name]
     if not stored:
         return Carried(node, {})
-    hidden = {} if node.keeps else {one.name: Col(one.name) for one in stored.values() if one.name}
+    hidden = {} if node.keeps else {column.name: Col(column.name) for column in stored.values() if column.name}
     return Carried(replace(node, input=rows.node, columns=(*node.columns, *hidden.items())), stored)
 
 
 def _joined(node: Join, left: Carried, right: Carried) -> Carried:
+    """Returns a join that carries the stored columns of both sides, under their output names."""
     if node.how in ("semi", "anti"):
         return left._replace(node=node.reading((left.node, node.right)))
     stored = dict(left.stored)
     sides = [[column.name for column in columns_of(side.node) or ()] for side in (left, right)]
-    names = {old: new for new, old in renamed(node, *sides)}
+    output_names = {old: new for new, old in renamed(node, *sides)}
     for old, column in right.stored.items():
-        outer, point, inner = (old, "", "") if old in names else old.partition(".")
-        if outer in names:
-            stored[names[outer] + point + inner] = replace(column, name=column.name and names[column.name])
-    if node.how in ("right", "outer"):  # keys of right rows stand in the left columns
+        outer, dot, inner = (old, "", "") if old in output_names else old.partition(".")
+        if outer in output_names:
+            stored[output_names[outer] + dot + inner] = replace(column, name=column.name and output_names[column.name])
+    if node.how in ("right", "outer"):  # the left key columns may hold keys of right rows
         stored = {name: column for name, column in stored.items() if name not in node.left_on}
-    if not stored or not set(names.values()).isdisjoint(sides[0]):  # two hidden columns would have one name
+    if not stored or not set(output_names.values()).isdisjoint(sides[0]):  # two hidden columns would have one name
         return Carried(node, {})
     return Carried(node.reading((left.node, right.node)), stored)
 
 
 def _windowed(node: Over, inputs: list[Carried]) -> Carried:
+    """Returns a window step, or its join, that also outputs the stored form of the columns that it keeps."""
     step = node.step
     stored = {name: column for name, column in inputs[0].stored.items() if name in step.kept}
-    kept = tuple(dict.fromkeys([*step.kept, *[column.name for column in stored.values() if column.name]]))
-    step = replace(step, kept=kept)
+    kept_names = tuple(dict.fromkeys([*step.kept, *[column.name for column in stored.values() if column.name]]))
+    step = replace(step, kept=kept_names)
     if isinstance(step, SingleJoin):
-        taken = dict(step.taken)
+        right_columns = dict(step.taken)
         for new, old in step.taken:
             if (column := inputs[1].stored.get(old)) is not None:
                 stored[new] = replace(column, name=column.name and f"{HIDDEN}stored right {new}")
-                taken |= {stored[new].name: column.name} if column.name else {}
-        step = replace(step, taken=tuple(taken.items()))
+                right_columns |= {stored[new].name: column.name} if column.name else {}
+        step = replace(step, taken=tuple(right_columns.items()))
     return Carried(Over(tuple([rows.node for rows in inputs]), step), stored) if stored else Carried(node, {})
 
 
 def _united(node: Union, branches: list[Carried]) -> Carried:
-    stored = [{name: (one.name, one.arrow) for name, one in rows.stored.items()} for rows in branches]
-    if all(one == stored[0] for one in stored):
+    """Returns a union that carries stored columns, provided that all branches carry the same ones."""
+    stored = [{name: (column.name, column.arrow) for name, column in rows.stored.items()} for rows in branches]
+    if all(branch_stored == stored[0] for branch_stored in stored):
         union = union_of([rows.node for rows in branches])
         if columns_of(union) is not None:
             return Carried(union, branches[0].stored)

@@ -1,7 +1,7 @@
-"""Rewrites aggregations of cells as aggregations of ints and bytes; see :mod:`mrcore.plan.rewrite.cells`.
+"""Rewrites aggregations of cell columns as aggregations of ints and bytes; see :mod:`mrcore.plan.rewrite.cells`.
 
-A wide sum is five sums of 26-bit limbs. The kernels add these exactly and in any order, for up to 2**37 rows, without a
-new kind of state.
+The sum of a wide number is computed as five sums of 26-bit limbs. The kernels add these exactly and in any order, for
+up to 2**37 rows, without needing a new kind of aggregate state.
 """
 
 from __future__ import annotations
@@ -42,17 +42,17 @@ _OF_LIMBS = ("sum", "mean")
 
 
 def to_bytes(name: str, kind: str) -> Expression:
-    """Returns the cells of a column as bytes. Those of wide and narrow numbers, and of UUIDs, sort as these do."""
+    """Returns the expression that encodes a column as bytes. For numbers and UUIDs, the bytes sort like the values."""
     return Call("cells.to_bytes", (Col(name), Lit(kind), Lit("binary")))
 
 
 def from_bytes(name: str, kind: str) -> Expression:
-    """Undoes :func:`to_bytes`."""
+    """Returns the expression that decodes the bytes from :func:`to_bytes` back to type ``kind``."""
     return Call("cells.from_bytes", (Col(name), Lit(kind)))
 
 
 def can_aggregate(groups: GroupBy, types: Mapping[str, str]) -> bool:
-    """Whether :func:`aggregate_cells` takes all keys and aggregates that have cells."""
+    """Whether :func:`aggregate_cells` supports every key and aggregate that uses a cell (nested or wide) column."""
     if any(is_cell(types[name]) and not is_wide_cell(types[name]) for name in groups.by):
         return False
     for aggregate in groups.aggregates:
@@ -68,33 +68,36 @@ def can_aggregate(groups: GroupBy, types: Mapping[str, str]) -> bool:
 
 
 def null_flags(groups: GroupBy, readers: Sequence[Node], types: Mapping[str, str]) -> dict[str, str]:
-    """Returns the aggregates that only get nulls put into their lists, each with the one that says where.
+    """Returns the pairs of list aggregates that can be merged, as ``{name of values: name of null flags}``.
 
-    Lists leave nulls out, so the API collects flags beside the values. One list of members is half the work.
+    A list aggregate skips nulls, so the API collects null flags in a second list and reinserts the nulls afterwards. If
+    the two lists have no other use, collecting a single list of nullable members halves the work.
     """
     if len(readers) != 1 or not isinstance(readers[0], Select) or readers[0].keeps:
         return {}
     pairs: dict[tuple[str, ...], None] = {}
-    others: set[str] = set()  # names that are used in another way
+    other_uses: set[str] = set()  # names that are used in another way
 
     def of_call(call: Call, names: list[str]) -> str:
         if call.operation == _WITH_NULLS and all(names):
             pairs[tuple(names)] = None
         else:
-            others.update(names)
+            other_uses.update(names)
         return ""
 
     for _, value in readers[0].columns:
-        others.add(fold(value, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call))
-    collected = {one.name: types[one.column] for one in groups.aggregates if one.function == "collect"}
-    uses = Counter([name for pair in pairs for name in pair])
-    native = [name for name, kind in collected.items() if kind in PLAIN_TYPES or is_nested(kind)]
-    free = {name for name in native if uses[name] == 1} - others
-    return {values: flags for values, flags in pairs if values in free and flags in free}
+        other_uses.add(fold(value, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call))
+    collected_types = {
+        aggregate.name: types[aggregate.column] for aggregate in groups.aggregates if aggregate.function == "collect"
+    }
+    use_counts = Counter([name for pair in pairs for name in pair])
+    native_lists = [name for name, kind in collected_types.items() if kind in PLAIN_TYPES or is_nested(kind)]
+    eligible = {name for name in native_lists if use_counts[name] == 1} - other_uses
+    return {values: flags for values, flags in pairs if values in eligible and flags in eligible}
 
 
 def without_flags(expression: Expression, flags: Mapping[str, str]) -> Expression:
-    """Returns an expression for groups whose lists have their nulls already; see :func:`null_flags`."""
+    """Returns the expression without the calls that reinsert nulls into lists merged by :func:`null_flags`."""
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         values = arguments[0]
@@ -108,23 +111,28 @@ def without_flags(expression: Expression, flags: Mapping[str, str]) -> Expressio
 
 
 def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[str, str]) -> Node:
-    """Returns the same groups, made by an aggregation without cells between two projections.
+    """Rewrites an aggregation of cell columns as: encode to ints and bytes, aggregate, decode.
 
     Args:
-        flags: see :func:`null_flags`. These lists get their nulls, and those of the flags are left out.
+        flags: the result of :func:`null_flags`. These lists are collected with their nulls, and their flag lists are
+            dropped.
     """
     columns = {aggregate.name: aggregate.column for aggregate in groups.aggregates}
-    before = {name: to_bytes(name, types[name]) for name in groups.by if is_cell(types[name])}
-    after = {name: from_bytes(name, types[name]) if name in before else Col(name) for name in groups.shown or groups.by}
+    input_projection = {name: to_bytes(name, types[name]) for name in groups.by if is_cell(types[name])}
+    output_projection = {
+        name: from_bytes(name, types[name]) if name in input_projection else Col(name)
+        for name in groups.shown or groups.by
+    }
     aggregates: dict[str, RowAggregate] = {}
 
     def hidden(label: str, column: str, value: Expression) -> str:
+        """Adds a hidden input column that computes ``value``, and returns its name."""
         name = f"{HIDDEN}{label}{HIDDEN}{column}"
-        before[name] = value
+        input_projection[name] = value
         return name
 
     def partial(function: str, column: str) -> Col:
-        """Returns the result of an aggregate that a sum and a mean of one column share."""
+        """Adds a partial aggregate, which the sum and the mean of a column share, and returns its column."""
         name = f"{HIDDEN}{function}{column}"
         aggregates[name] = RowAggregate(name, function, column)
         return Col(name)
@@ -137,15 +145,17 @@ def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[st
         if aggregate.function == "collect" and is_nested(kind):
             member = _nested_member(column, kind, columns.get(flags.get(aggregate.name, "")))
             aggregates[aggregate.name] = replace(aggregate, column=hidden("member", aggregate.name, member))
-            lists = nested_type(Layout("list", children=(layout_in(kind),)))
-            after[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(lists)))
+            list_type = nested_type(Layout("list", children=(layout_in(kind),)))
+            output_projection[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(list_type)))
         elif aggregate.name in flags:
             member = Call("cells.member", (Col(column), Col(columns[flags[aggregate.name]]), Lit(kind), Lit("binary")))
             aggregates[aggregate.name] = replace(aggregate, column=hidden("member", aggregate.name, member))
-            after[aggregate.name] = Call("cells.of_members", (Col(aggregate.name), Lit(nested_type(list_layout(kind)))))
+            output_projection[aggregate.name] = Call(
+                "cells.of_members", (Col(aggregate.name), Lit(nested_type(list_layout(kind))))
+            )
         elif not is_cell(kind):
             aggregates[aggregate.name] = aggregate
-            after[aggregate.name] = Col(aggregate.name)
+            output_projection[aggregate.name] = Col(aggregate.name)
         elif aggregate.function in _OF_LIMBS:
             limbs = [
                 hidden(f"limb {number}", column, Call("cells.limb", (Col(column), Lit(number), Lit(kind), Lit("int"))))
@@ -154,17 +164,19 @@ def aggregate_cells(groups: GroupBy, types: Mapping[str, str], flags: Mapping[st
             total = _total([partial("sum", limb) for limb in limbs], kind)
             if aggregate.function == "mean":
                 total = Call("cells.mean", (total, partial("count", limbs[0]), Lit("float")))
-            after[aggregate.name] = total
+            output_projection[aggregate.name] = total
         else:
             aggregates[aggregate.name] = replace(aggregate, column=hidden("bytes", column, to_bytes(column, kind)))
             is_count = aggregate.definition.returns == "int"
-            after[aggregate.name] = Col(aggregate.name) if is_count else from_bytes(aggregate.name, kind)
-    rows = Select(groups.input, tuple(before.items()), keeps=True)
-    return Select(replace(groups, input=rows, aggregates=tuple(aggregates.values()), columns=()), tuple(after.items()))
+            output_projection[aggregate.name] = Col(aggregate.name) if is_count else from_bytes(aggregate.name, kind)
+    rows = Select(groups.input, tuple(input_projection.items()), keeps=True)
+    return Select(
+        replace(groups, input=rows, aggregates=tuple(aggregates.values()), columns=()), tuple(output_projection.items())
+    )
 
 
 def _nested_member(name: str, kind: str, null_flag: str | None) -> Expression:
-    """Returns the cells of a column as members of a list. Without a column of flags, a null stays null."""
+    """Returns the expression that encodes a nested column as list members. Without ``null_flag``, nulls stay null."""
     cell = to_bytes(name, kind)
     if null_flag is None:
         return Call("cells.member", (cell, Lit(0), Lit("binary"), Lit("binary")))
@@ -173,6 +185,6 @@ def _nested_member(name: str, kind: str, null_flag: str | None) -> Expression:
 
 
 def _total(sums: list[Col], kind: str) -> Expression:
-    """Returns the number that the sums of the limbs make, which come from the highest on."""
+    """Returns the expression that reassembles a wide number from its limb sums, given most significant first."""
     high = Call("cells.of_limbs", (*sums[:3], Lit(wide_cell_type("uint64"))))
     return Call("cells.of_limbs", (high, *sums[3:], Lit(kind)))

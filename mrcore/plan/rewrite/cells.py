@@ -1,14 +1,15 @@
-"""Gives nested and wide columns the types of cells (:mod:`mrcore.kernels.values.cell_types`), which the kernels carry.
+"""Converts nested and wide columns to *cells*, a binary encoding that the kernels can process.
 
-Without this rule, such a column has Python objects, and its stages run in Python. The rule retypes the columns of scans
-and of batch functions, and then rewrites each node for the types that reach it:
+Wide values are numbers and UUIDs that do not fit in int64. :mod:`mrcore.kernels.values.cell_types` defines the cell
+types. Without this rule, such columns hold Python objects, and their stages run in Python. The rule retypes the columns
+of scans and batch functions, and then rewrites each node for the types that reach it:
 
-* Expressions are typed as before, and state the type of their cells (:mod:`mrcore.plan.rewrite.cell_expressions`).
-* Keys and aggregates get bytes and ints (:mod:`mrcore.plan.rewrite.cell_aggregates`).
-* A node that this module does not know gets objects again. So does a column whose use the kernels lack.
+* Expressions keep their logical typing, and declare their cell type (:mod:`mrcore.plan.rewrite.cell_expressions`).
+* Keys and aggregates work on bytes and ints (:mod:`mrcore.plan.rewrite.cell_aggregates`).
+* Cells are converted back to objects before an unrecognized node, and before any use that the kernels do not support.
 
-It runs last, and only on bounded plans. So the other rules, the choice of broadcast joins that part files show, and the
-stored programs of streams know nothing of cells.
+The rule runs last, and only on bounded plans. Cells therefore affect neither the other rules, nor the choice of
+broadcast joins (which is visible in part files), nor the stored programs of streams.
 """
 
 from __future__ import annotations
@@ -59,13 +60,13 @@ if TYPE_CHECKING:
 
 _ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
 _STORES = nodes.Limit | nodes.Slice | nodes.RowIndex | nodes.Checkpoint | nodes.Cache
-"""These keep rows in column files, and read no value."""
+"""Nodes that store rows in column files without inspecting any value."""
 _CARRIERS = _STORES | nodes.Order | nodes.Best | nodes.Join | nodes.Over | nodes.Union | nodes.Write
 _PASSING_FUNCTIONS = KnownColumns | WithoutColumns | KeysAsText
 
 
 def use_cells(plan: Node) -> Node:
-    """Returns a bounded plan whose nested and wide columns have cells, as far as the kernels can take them."""
+    """Returns a bounded plan with nested and wide columns encoded as cells wherever the kernels support that."""
     return state_columns(_Rewriter(plan).run())
 
 
@@ -78,17 +79,19 @@ class _Rewriter:
         for node in self._nodes:
             for source in node.inputs:
                 self._readers[source].append(node)
-        # What becomes of the rows of a node behind the row steps that follow it:
-        self._carried: set[Node] = set()  # a shuffle, a file or a sink gets nested or wide values
-        self._opaque: set[Node] = set()  # a node needs objects, so cells would be made for nothing
-        self._projected: set[Node] = set()  # only named columns are left, so a scan can read fields by themselves
-        self._columns_read: dict[Node, set[str]] = {}  # the only columns that are used, if not all may be
-        self._null_flags: dict[Node, dict[str, str]] = {}  # of groups whose lists have their nulls already
+        # Nodes, classified by what consumes their output after any row steps:
+        self._carried: set[Node] = set()  # a shuffle, file or sink receives nested or wide values
+        self._opaque: set[Node] = set()  # a consumer needs Python objects, so encoding cells would be wasted
+        self._projected: set[Node] = set()  # a projection follows, so a scan can read nested fields individually
+        self._columns_read: dict[Node, set[str]] = {}  # the columns that are used; absent if all may be
+        # For aggregations that collect lists together with their nulls.
+        self._null_flags: dict[Node, dict[str, str]] = {}
         for node in reversed(self._nodes):
             self._note_uses(node)
             self._note_columns_read(node)
 
     def _note_uses(self, node: Node) -> None:
+        """Classifies a node by what its consumers need. They must have been classified already."""
         readers = self._readers[node]
         for reader in readers:
             passes_on = isinstance(reader, _ROW_STEPS | nodes.Sample) or _passes_rows(reader)
@@ -101,6 +104,7 @@ class _Rewriter:
             self._projected.add(node)
 
     def _note_columns_read(self, node: Node) -> None:
+        """Records which of a node's columns its consumers read. Records nothing if they may read all."""
         read_names: set[str] = set()
         for reader in self._readers[node]:
             if isinstance(reader, nodes.GroupBy):
@@ -113,7 +117,7 @@ class _Rewriter:
                 if reader not in self._columns_read:
                     return
                 read_names |= self._columns_read[reader]
-        # A dotted name may be a field of the column before any of its dots.
+        # A dotted name may be a nested field of any prefix that ends at a dot.
         paths = [name for name in sorted(read_names) if "." in name]
         read_names.update([name[:end] for name in paths for end, letter in enumerate(name) if letter == "."])
         self._columns_read[node] = read_names
@@ -126,11 +130,14 @@ class _Rewriter:
         return rebuilt[self._nodes[-1]]
 
     def _rewritten(self, node: Node, inputs: list[Node]) -> Node:
+        """Returns the node adapted to its rewritten ``inputs``, whose columns may now be cells."""
         match node:
             case nodes.Table():
                 return self._table(node, self._json_fields(node))
             case nodes.Cached():  # the plan does not know its columns, so no later step can be rewritten
-                return _with_objects(node, {one.name: one.type for one in node.stored.columns if is_cell(one.type)})
+                return _with_objects(
+                    node, {column.name: column.type for column in node.stored.columns if is_cell(column.type)}
+                )
             case nodes.RowBatches():
                 return self._batch_function(node, _without_cells(inputs[0]))
             case _ if None in map(schema_of, inputs) or (isinstance(node, nodes.Union) and schema_of(node) is None):
@@ -158,39 +165,42 @@ class _Rewriter:
         return _restated(node, list(map(_without_cells, inputs)) if _needs_objects(node) else inputs)
 
     def _makes_cells(self, node: Node) -> bool:
+        """Whether it pays to encode the node's nested and wide output as cells."""
         return node in self._carried and node not in self._opaque
 
     # ---- sources
 
     def _json_fields(self, table: nodes.Table) -> list[Column]:
-        """Returns the fields inside objects of JSON that the steps of a scan use, if these end with a projection."""
+        """Returns the nested JSON fields that the steps after a scan use, if those steps end with a projection."""
         if not isinstance(table.form, JsonLines) or table.steps:
             return []
-        used: list[str] = []
+        used_names: list[str] = []
         readers = self._readers[table]
         while len(readers) == 1 and isinstance(readers[0], nodes.Where | nodes.Select):
             step = readers[0]
-            used += [name for _, value in _expressions_of(step) for name in columns_in(value)]
+            used_names += [name for _, value in _expressions_of(step) for name in columns_in(value)]
             if isinstance(step, nodes.Select) and not step.keeps:
-                return [] if isinstance(step, nodes.SelectWithFields) else _inner_columns(table, used)
+                return [] if isinstance(step, nodes.SelectWithFields) else _inner_columns(table, used_names)
             readers = self._readers[step]
         return []
 
     def _table(self, old: nodes.Table, fields: Sequence[Column]) -> Node:
-        """Returns a table with cells, in which some fields inside objects are columns, so that its steps are native."""
+        """Returns the scan retyped to cells, with the nested ``fields`` promoted to columns for native steps."""
         inner = tuple([column for column in old.inner if column not in fields])
         table = replace(old, columns=(*old.columns, *fields), inner=inner) if fields else old
         if old in self._opaque or table.steps:
             return table
         if isinstance(table.form, Columnar):
-            # The type of a nested column's cells takes pyarrow, whose import is longer than a small job.
-            read = self._columns_read.get(old)
+            # Skip unused columns: deriving a nested cell type imports pyarrow, which takes longer than a small job.
+            used_names = self._columns_read.get(old)
             columns = [
-                replace(column, type=cell_type_of(column)) if read is None or column.name in read else column
+                replace(column, type=cell_type_of(column))
+                if used_names is None or column.name in used_names
+                else column
                 for column in table.columns
             ]
         elif isinstance(table.form, JsonLines) and not table.form.nulls and old in self._carried:
-            # Only Python replaces what nulls= names inside of values, and finds a type for what no sample had.
+            # Only Python can apply nulls= inside nested values, or find the type of a column that the sample lacked.
             columns = [
                 replace(column, type=JSON_TEXT) if column.type == "json" and not column.unseen else column
                 for column in table.columns
@@ -200,20 +210,27 @@ class _Rewriter:
         return replace(table, columns=tuple(columns))
 
     def _batch_function(self, node: nodes.RowBatches, rows: Node) -> Node:
+        """Returns a ``map_batches`` node over ``rows``, with its nested and wide output as cells if that pays."""
         code = node.code
         if not self._makes_cells(node):
             return node.reading((rows,))
-        given = schema_of(node.input) or NO_COLUMNS
+        input_schema = schema_of(node.input) or NO_COLUMNS
         kept_texts = () if code.as_stored else code.kept
-        texts = {kept.name: kept.given.name for kept in kept_texts if kept.given.type == "json"}
+        json_sources = {
+            unchanged.name: unchanged.given.name for unchanged in kept_texts if unchanged.given.type == "json"
+        }
 
         def kind_of(column: Column) -> str:
-            if column.name not in texts:
+            if column.name not in json_sources:
                 return cell_type_of(column)
-            origins = given.field(texts[column.name]).lineage.origins if texts[column.name] in given else []
+            origins = (
+                input_schema.field(json_sources[column.name]).lineage.origins
+                if json_sources[column.name] in input_schema
+                else []
+            )
             forms = [getattr(origin.source, "form", None) for origin in origins]
-            is_of_json = all(isinstance(form, JsonLines) and not form.nulls for form in forms)
-            return JSON_TEXT if forms and is_of_json and column.type == "json" else column.type
+            is_from_json = all(isinstance(form, JsonLines) and not form.nulls for form in forms)
+            return JSON_TEXT if forms and is_from_json and column.type == "json" else column.type
 
         results = tuple([replace(column, type=kind_of(column)) for column in code.made])
         return replace(node, input=rows, code=code if results == code.made else code._replace(made=results))
@@ -221,28 +238,31 @@ class _Rewriter:
     # ---- steps
 
     def _step(self, node: nodes.Where | nodes.Select, rows: Node) -> Node:
-        named = _expressions_of(node)
+        """Returns a filter or projection with its expressions rewritten for the cell columns of ``rows``."""
+        expressions = _expressions_of(node)
         if self._null_flags.get(node.input):
-            named = tuple([(name, without_flags(value, self._null_flags[node.input])) for name, value in named])
-        used = [name for _, value in named for name in columns_in(value)]
-        rows, fields = self._fields(node, rows, used)
+            expressions = tuple(
+                [(name, without_flags(value, self._null_flags[node.input])) for name, value in expressions]
+            )
+        used_names = [name for _, value in expressions for name in columns_in(value)]
+        rows, fields = self._fields(node, rows, used_names)
         types = _types(rows)
         rewritten = [
             (name, on_cells(with_columns_replaced(value, fields), types, makes_cells=self._makes_cells(node)))
-            for name, value in named
+            for name, value in expressions
         ]
         if isinstance(node, nodes.Where):
             return replace(node, input=rows, condition=rewritten[0][1])
         return replace(node, input=rows, columns=tuple(rewritten))
 
     def _fields(self, node: nodes.Step, rows: Node, names: Iterable[str]) -> tuple[Node, dict[str, Expression]]:
-        """Returns the input of a node that names some fields inside objects, and the expressions that replace these."""
+        """Resolves the nested fields among ``names``: returns the new input and the expressions that extract them."""
         inner = _inner_columns(node.input, names)
         if not inner:
             return rows, {}
         table = self._table_below(node)
         types = _types(rows)
-        if table is not None and isinstance(table.form, JsonLines):  # its reader finds the fields
+        if table is not None and isinstance(table.form, JsonLines):  # the JSON reader extracts the fields itself
             return rows, {}
         has_leaves = table is not None and node in self._projected
         fields = {
@@ -253,7 +273,7 @@ class _Rewriter:
         return _with_json_objects(rows, inner), fields
 
     def _table_below(self, node: nodes.Step) -> nodes.Table | None:
-        """Returns the table whose scan also runs a node and all steps below it; None if there is none."""
+        """Returns the table whose scan task also runs this node and all steps below it, or None."""
         rows = node.input
         while isinstance(rows, _ROW_STEPS) and len(self._readers[rows]) == 1:
             if isinstance(rows, nodes.Explode) and rows.inner:
@@ -262,30 +282,39 @@ class _Rewriter:
         return rows if isinstance(rows, nodes.Table) else None
 
     def _groups(self, node: nodes.GroupBy, rows: Node) -> Node:
-        used = columns_used(node.by, node.aggregates)
-        rows, fields = self._fields(node, rows, used)
+        """Returns an aggregation over ``rows`` that works on cells where it can, and on Python objects otherwise."""
+        used_names = columns_used(node.by, node.aggregates)
+        rows, fields = self._fields(node, rows, used_names)
         rows = _with_columns(rows, fields)
         types = _types(rows)
-        has_objects = any(types[name] in WIDE_TYPES for name in used)  # then Python aggregates all columns
+        has_objects = any(types[name] in WIDE_TYPES for name in used_names)  # then Python aggregates all columns
         if has_objects or not can_aggregate(node, types):
-            rows = _with_objects(rows, {name: types[name] for name in used if is_cell(types[name])})
+            rows = _with_objects(rows, {name: types[name] for name in used_names if is_cell(types[name])})
             types = _types(rows)
         groups = replace(node, input=rows, columns=())
-        gathers_cells = any(one.function == "collect" and is_cell(types[one.column]) for one in node.aggregates)
-        if (gathers_cells or self._has_list_cells(node)) and all(is_native_type(types[name]) for name in used):
-            aggregates = [replace(one, as_cells=one.definition.returns == "list") for one in node.aggregates]
+        gathers_cells = any(
+            aggregate.function == "collect" and is_cell(types[aggregate.column]) for aggregate in node.aggregates
+        )
+        if (gathers_cells or self._has_list_cells(node)) and all(is_native_type(types[name]) for name in used_names):
+            aggregates = [
+                replace(aggregate, as_cells=aggregate.definition.returns == "list") for aggregate in node.aggregates
+            ]
             groups = replace(groups, aggregates=tuple(aggregates))
-            if not isinstance(rows, nodes.InWindows | nodes.InSessions):  # no projection may follow these
+            # No projection may separate these from the aggregation.
+            if not isinstance(rows, nodes.InWindows | nodes.InSessions):
                 self._null_flags[node] = null_flags(node, self._readers[node], types)
         flags = self._null_flags.get(node, {})
-        pickled = [name for name in used if name not in node.by and _needs_pickles(node, name)]
-        if not flags and not any(is_cell(types[name]) for name in used):
+        pickled = [name for name in used_names if name not in node.by and _needs_pickles(node, name)]
+        if not flags and not any(is_cell(types[name]) for name in used_names):
             return key_first_and_last(groups, pickled)
         projection = aggregate_cells(groups, types, flags)
         return projection.reading((key_first_and_last(projection.inputs[0], pickled),))
 
     def _has_list_cells(self, groups: nodes.GroupBy) -> bool:
-        """Whether the lists of groups are to be cells. The aggregation itself writes text, and lines for Python."""
+        """Whether an aggregation should output its lists as cells.
+
+        That is unnecessary for text output and for Python consumers, for which the aggregation writes lines itself.
+        """
         if groups in self._opaque or not all([*groups.by, *[aggregate.name for aggregate in groups.aggregates]]):
             return False
         readers = self._readers[groups]
@@ -293,16 +322,16 @@ class _Rewriter:
 
 
 def cell_type_of(column: Column) -> str:
-    """Returns the type of the cells of a column that Arrow gives; its own type if it has none, or keeps objects."""
+    """Returns the cell type for a column read from Arrow, or its current type if it cannot be encoded as cells."""
     if column.type in WIDE_TYPES:
         return wide_cell_type(column.type)
-    # Python has the values of each file as they are, and not as the type that all files have in common.
+    # Unified columns are excluded: Python sees each file's own values, not the common type of all files.
     if column.type != "json" or not has_own_type(column) or column.is_unified:
         return column.type
     from mrcore.formats.arrow.arrow_cells import layout_of
 
     layout = layout_of(output_type(column))
-    # Whether Python has nanoseconds depends on pandas, and dicts have no two keys of one name.
+    # Whether Python keeps nanoseconds depends on pandas, and a dict cannot hold two fields with the same name.
     if layout is None or any(node.unit == "ns" or len(set(node.names)) < len(node.names) for node in layout.nodes()):
         return column.type
     return column.type if layout.kind == "null" else nested_type(layout)
@@ -312,22 +341,27 @@ def cell_type_of(column: Column) -> str:
 
 
 def _expressions_of(step: nodes.Where | nodes.Select) -> tuple[tuple[str, Expression], ...]:
+    """Returns the ``(name, expression)`` pairs of a projection, or a filter's condition with an empty name."""
     return step.columns if isinstance(step, nodes.Select) else (("", step.condition),)
 
 
 def _passes_rows(node: Node) -> bool:
-    """Whether a node is a function of mrcore's own that passes the values of the known columns on."""
+    """Whether a node is a built-in function that passes the known columns through unchanged."""
     return isinstance(node, nodes.Apply) and isinstance(node.code, _PASSING_FUNCTIONS)
 
 
 def _takes_values(node: Node) -> bool:
+    """Whether a node shuffles, stores or writes whole values, and so benefits from cells."""
     if isinstance(node, nodes.GroupBy):
         return any(aggregate.function in ("first", "last") for aggregate in node.aggregates)
     return isinstance(node, _CARRIERS)
 
 
 def _needs_objects(node: Node) -> bool:
-    """Whether a node relies on the logical types of its input's columns. Functions get objects of cells anyway."""
+    """Whether cells must be converted back to their original types before this node.
+
+    A user function without a declared schema needs no conversion, because it receives cells as objects anyway.
+    """
     if isinstance(node, nodes.Apply):
         return schema_of(node) is not None
     is_known = isinstance(node, _CARRIERS | nodes.GroupBy | nodes.Sample | nodes.Collect | nodes.Size | nodes.Verify)
@@ -335,6 +369,7 @@ def _needs_objects(node: Node) -> bool:
 
 
 def _has_objects(rows: Node) -> bool:
+    """Whether any column is nested or wide."""
     return any(column.type not in PLAIN_TYPES for column in columns_of(rows) or ())
 
 
@@ -342,7 +377,7 @@ def _has_objects(rows: Node) -> bool:
 
 
 def _restated(node: Node, inputs: Sequence[Node]) -> Node:
-    """Returns a node with new inputs, and with their types in the columns that it states."""
+    """Returns the node with new inputs, and with its recorded columns updated or reset to match their types."""
     if tuple(inputs) == node.inputs:
         return node
     node = node.reading(tuple(inputs))
@@ -358,12 +393,23 @@ def _restated(node: Node, inputs: Sequence[Node]) -> Node:
 
 
 def _retyped(columns: Iterable[Column], rows: Node) -> tuple[Column, ...]:
+    """Returns ``columns``, each with the cell type that it has in ``rows``, if any."""
     types = _types(rows)
-    return tuple([replace(one, type=types[one.name]) if is_cell(types.get(one.name, "")) else one for one in columns])
+    return tuple(
+        [
+            replace(column, type=types[column.name]) if is_cell(types.get(column.name, "")) else column
+            for column in columns
+        ]
+    )
 
 
 def _keyed(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) -> Node:
-    """Returns a sort, a top-N or a join, given the names of the key's columns in each input."""
+    """Returns a sort, top-N or join rewritten for inputs whose key columns may be cells.
+
+    Args:
+        keys: the names of the key columns in each input.
+    """
+    # Extract the keys that are nested fields into columns of their own.
     sides: list[Node] = []
     has_fields = False
     for source, rows, names in zip(node.inputs, inputs, keys, strict=True):
@@ -372,46 +418,53 @@ def _keyed(node: Node, inputs: Sequence[Node], keys: Sequence[Sequence[str]]) ->
         if has_all_columns(node):
             rows = _with_columns(rows, fields)
             has_fields |= bool(fields)
-        else:  # a projection could not remove them again
-            rows = _with_objects(rows, {one.path[0]: _types(rows)[one.path[0]] for one in inner if one.name in fields})
+        else:  # a projection could not remove extracted columns without also dropping unknown ones
+            rows = _with_objects(
+                rows, {field.path[0]: _types(rows)[field.path[0]] for field in inner if field.name in fields}
+            )
         sides.append(_with_json_objects(rows, inner))
-    as_bytes: list[dict[str, str]] = [{} for _ in sides]
-    as_they_were: list[dict[str, str]] = [{} for _ in sides]
+    # Wide keys are compared as bytes where that is exact. Other cell keys go back to Python objects.
+    byte_keys: list[dict[str, str]] = [{} for _ in sides]
+    object_keys: list[dict[str, str]] = [{} for _ in sides]
     for names in zip(*keys, strict=True):
         kinds = [_types(rows)[name] for rows, name in zip(sides, names, strict=True)]
         are_exact = not any(kind in ("float", *WIDE_TYPES) for kind in kinds)
         for side, (name, kind) in enumerate(zip(names, kinds, strict=True)):
             if are_exact and any(map(is_wide_cell, kinds)):
-                as_bytes[side][name] = kind
+                byte_keys[side][name] = kind
             elif is_cell(kind):
-                as_they_were[side][name] = kind
+                object_keys[side][name] = kind
     for side, rows in enumerate(sides):
-        encoded = {name: to_bytes(name, kind) for name, kind in as_bytes[side].items()}
-        sides[side] = _with_columns(_with_objects(rows, as_they_were[side]), encoded)
+        encoded = {name: to_bytes(name, kind) for name, kind in byte_keys[side].items()}
+        sides[side] = _with_columns(_with_objects(rows, object_keys[side]), encoded)
     rows = _restated(node, sides)
-    rows = _with_columns(rows, {name: from_bytes(name, kind) for name, kind in as_bytes[0].items()})
+    # Decode the keys, and drop the extracted fields.
+    rows = _with_columns(rows, {name: from_bytes(name, kind) for name, kind in byte_keys[0].items()})
     if not has_fields:
         return rows
     return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in columns_of(node) or ()]))
 
 
 def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
-    """Returns a window or a single join. It moves any cells and adds wide ones, and compares wide ones as bytes."""
+    """Returns a window step or single join rewritten for cell columns.
+
+    The kernels can copy any cell, sum wide values, and compare wide values as bytes. Other uses get Python objects.
+    """
     step = node.step
     names = [list(schema_of(rows) or ()) for rows in inputs]
     _, operands = with_encoded_operands(step, names, list(map(_cells, inputs)))
-    used = [{operand.source for operand in of_side} for of_side in operands]
+    used_names = [{operand.source for operand in side_operands} for side_operands in operands]
     wide = [{name for name, kind in _cells(rows).items() if is_wide_cell(kind)} for rows in inputs]
     if isinstance(step, SingleJoin):
         key_pairs = zip(step.partition_by, step.right_by, strict=True)
         if any((left in wide[0]) != (right in wide[1]) for left, right in key_pairs):
-            wide = [set(), set()]  # Python encodes keys in another way
+            wide = [set(), set()]  # Python encodes keys differently, and both sides must agree
     step, operands = with_encoded_operands(step, names, wide)
     sides = []
     decoded: dict[str, Expression] = {}
     for side, sources in enumerate(result_sources(step)):
         cells = _cells(inputs[side])
-        objects = {name: kind for name, kind in cells.items() if name in used[side] and name not in wide[side]}
+        objects = {name: kind for name, kind in cells.items() if name in used_names[side] and name not in wide[side]}
         encoded = {
             name: Col(source) if use == "wide" else to_bytes(source, cells[source])
             for name, source, use in operands[side]
@@ -423,7 +476,7 @@ def _windows(node: nodes.Over, inputs: Sequence[Node]) -> Node:
 
 
 def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
-    """Columns whose cells differ between the branches get objects."""
+    """Returns the union, with columns converted to Python objects where the branches disagree on the cell type."""
     kinds = {name: kind for branch in branches for name, kind in _cells(branch).items()}
     branches = [_with_null_cells(old, branch, kinds) for old, branch in zip(union.branches, branches, strict=True)]
     cells = list(map(_cells, branches))
@@ -431,20 +484,21 @@ def _union(union: nodes.Union, branches: Sequence[Node]) -> Node:
     return union.reading(
         tuple(
             [
-                _with_objects(branch, {name: kind for name, kind in own.items() if name not in common})
-                for branch, own in zip(branches, cells, strict=True)
+                _with_objects(branch, {name: kind for name, kind in branch_cells.items() if name not in common})
+                for branch, branch_cells in zip(branches, cells, strict=True)
             ]
         )
     )
 
 
 def _with_null_cells(old: Node, rows: Node, kinds: Mapping[str, str]) -> Node:
-    """Returns a branch whose columns of nulls, as a diagonal ``concat`` adds them, have the cells of the others."""
+    """Returns a branch whose all-null columns, as added by a diagonal ``concat``, have the cell types ``kinds``."""
     nulls = [(name, Lit(None, kind)) for name, kind in kinds.items() if _is_null_literal(old, name)]
     return nodes.Select(rows, tuple(nulls), keeps=True) if nulls else rows
 
 
 def _is_null_literal(rows: Node, name: str) -> bool:
+    """Whether a column traces back, through filters and projections, to a null literal."""
     while isinstance(rows, nodes.Where | nodes.Select):
         value = dict(_expressions_of(rows)).get(name, Col(name))
         if not isinstance(value, Col):
@@ -455,6 +509,7 @@ def _is_null_literal(rows: Node, name: str) -> bool:
 
 
 def _explode(node: nodes.Explode, rows: Node) -> Node:
+    """Returns an explode over ``rows``, with lists that the kernels cannot explode converted to Python objects."""
     types = _types(rows)
     elements = {column.name: _element_type(types[column.name], column.type) for column in node.step.columns}
     rows = _with_objects(rows, {name: types[name] for name, kind in elements.items() if not kind})
@@ -462,11 +517,14 @@ def _explode(node: nodes.Explode, rows: Node) -> Node:
     return replace(node, input=rows, step=replace(node.step, columns=tuple(columns)))
 
 
-def _element_type(lists: str, logical: str) -> str:
-    """Returns the type in which the kernels explode lists to elements of a logical type; empty if they cannot."""
-    if not is_nested(lists):
-        return lists if logical == "json" else logical
-    layout = layout_in(lists)
+def _element_type(list_type: str, logical: str) -> str:
+    """Returns the physical type of the elements when the kernels explode ``list_type``, or "" if they cannot.
+
+    ``logical`` is the element type that the plan expects.
+    """
+    if not is_nested(list_type):
+        return list_type if logical == "json" else logical
+    layout = layout_in(list_type)
     if layout.kind != "list":
         return ""
     if logical == "json":
@@ -475,6 +533,7 @@ def _element_type(lists: str, logical: str) -> str:
 
 
 def _passing_function(node: nodes.Apply, rows: Node) -> Node:
+    """Returns a built-in pass-through function, with its declared columns updated to the cell types of ``rows``."""
     code = node.code
     assert isinstance(code, _PASSING_FUNCTIONS)
     columns = _retyped(code.columns, rows)
@@ -489,12 +548,14 @@ def _passing_function(node: nodes.Apply, rows: Node) -> Node:
 
 
 def _as_stored(rows: Node, stored: Sequence[Column]) -> Node:
-    """Returns rows with the types that a cache has. An earlier job has chosen these; its files replace the rows."""
+    """Returns the plan retyped to match a filled cache, whose files, written by an earlier job, will replace it."""
     types = _types(rows)
     if not stored:
         return _without_cells(rows)
     differing = [column for column in stored if column.type != types[column.name]]
-    return _with_columns(rows, {one.name: Call(ON_CELLS, (Col(one.name), Lit(one.type))) for one in differing})
+    return _with_columns(
+        rows, {column.name: Call(ON_CELLS, (Col(column.name), Lit(column.type))) for column in differing}
+    )
 
 
 # ---- columns
@@ -505,26 +566,30 @@ def _types(rows: Node) -> Mapping[str, str]:
 
 
 def _cells(rows: Node) -> dict[str, str]:
-    """Returns the types of the columns that have cells."""
+    """Returns the types of the cell columns, by name."""
     return {column.name: column.type for column in columns_of(rows) or () if is_cell(column.type)}
 
 
 def _needs_pickles(groups: nodes.GroupBy, name: str) -> bool:
-    """Whether keys of JSON cannot stand for the objects of a column: those of Parquet or Arrow, and those in lists."""
+    """Whether an aggregated column of objects must be pickled, because JSON keys cannot represent its values.
+
+    This applies to objects from Parquet or Arrow, and to objects that are collected into lists.
+    """
     field = (schema_of(groups.input) or NO_COLUMNS).field(name)
-    is_collected = any(one.function == "collect" and one.column == name for one in groups.aggregates)
+    is_collected = any(aggregate.function == "collect" and aggregate.column == name for aggregate in groups.aggregates)
     is_object = field.column.type == "json" and field.logical.unit != TIMEDELTA
     return is_object and (is_collected or any(origin.column.arrow for origin in field.lineage.origins))
 
 
 def _inner_columns(rows: Node, names: Iterable[str]) -> list[Column]:
-    """Returns the fields inside objects that have one of these names."""
+    """Returns the nested fields of ``rows`` that are among ``names``."""
     dotted = {name for name in names if "." in name}
     inner = (schema_of(rows) or NO_COLUMNS).inner if dotted else ()
     return [column for column in inner if column.name in dotted]
 
 
 def _with_columns(rows: Node, columns: Mapping[str, Expression]) -> Node:
+    """Returns a plan that adds or replaces ``columns``, with their expressions rewritten for cells."""
     if not columns:
         return rows
     types = _types(rows)
@@ -538,7 +603,7 @@ def _on_cells_unless_typed(value: Expression, types: Mapping[str, str]) -> Expre
 
 
 def _with_objects(rows: Node, cells: Mapping[str, str]) -> Node:
-    """Returns rows in which some columns of cells, given with their types, have their logical types again."""
+    """Returns a plan that converts the columns in ``cells`` (name to cell type) back to Python objects."""
     return _with_columns(rows, {name: as_objects(name, kind) for name, kind in cells.items()})
 
 
@@ -547,6 +612,9 @@ def _without_cells(rows: Node) -> Node:
 
 
 def _with_json_objects(rows: Node, inner: Collection[Column]) -> Node:
-    """Returns rows in which Python finds these fields of JSON, which may lack the types that a sample gave them."""
+    """Returns a plan that converts the JSON columns containing the fields ``inner`` to Python objects.
+
+    Python must extract these fields, because their values may not have the types inferred from the sample.
+    """
     types = _types(rows)
     return _with_objects(rows, {field.path[0]: JSON_TEXT for field in inner if types[field.path[0]] == JSON_TEXT})

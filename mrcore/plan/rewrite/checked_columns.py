@@ -1,8 +1,8 @@
-"""Projection pushdown for a job with ``skip_bad``, whose rows depend on what it reads and computes.
+"""Projection pushdown for a job with ``skip_bad``, whose result depends on which columns it reads and computes.
 
-Values of CSV and JSON are checked only in the columns that are read, and a row is skipped if an expression fails on it.
-Removing a column or an expression would bring skipped rows back. So such a job reads every column of text that a step
-names or stores, and computes every expression that may fail.
+CSV and JSON values are validated only in the columns that are read, and a row is skipped if an expression fails on it.
+Removing a column or an expression would bring skipped rows back. Such a job therefore reads every CSV or JSON column
+that a step names or stores, and computes every expression that may fail.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from mrcore.plan.rewrite.purity import PurityProver
 
 
 class CheckingProjectionPushdown(ProjectionPushdown):
-    """The walk of projection pushdown, without the changes that would remove a check."""
+    """Projection pushdown that keeps every column and expression which could cause a row to be skipped."""
 
     def __init__(self, plan: Node) -> None:
         super().__init__(plan)
@@ -38,7 +38,7 @@ class CheckingProjectionPushdown(ProjectionPushdown):
         return super()._reads_no_column(node) and not (isinstance(node, nodes.Sample) and _text_forms(node))
 
     def _pruned(self, node: Node, names: set[str]) -> Node:
-        # An aggregation computes only what its aggregates use, so a removed one would take its expression with it.
+        # An aggregation computes only the inputs of its aggregates, so removing one would remove its input expression.
         if _text_forms(node) or isinstance(node, nodes.GroupBy):
             return node
         if isinstance(node, nodes.Select):
@@ -47,12 +47,12 @@ class CheckingProjectionPushdown(ProjectionPushdown):
         return super()._pruned(node, names)
 
     def _is_unused(self, node: Node, names: set[str]) -> bool:
-        return False  # without the operator, a later aggregation would leave out the expressions before it
+        return False  # without the operator, a later aggregation would prune the expressions before it
 
 
 @nodes.cached_in_nodes()
 def _text_forms(node: Node) -> frozenset[type]:
-    """Returns the classes of the forms of all CSV and JSON files from which a node is computed."""
+    """Returns the format classes of all non-columnar tables (CSV and JSON) that feed a node."""
     if isinstance(node, nodes.Table) and not isinstance(node.form, Columnar):
         return frozenset([type(node.form)])
     return frozenset().union(*map(_text_forms, node.inputs))

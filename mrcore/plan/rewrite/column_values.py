@@ -1,8 +1,8 @@
-"""Has native code find the different values of a column, and count them: as groups of rows.
+"""Rewrites ``distinct()`` and ``count()`` on a column's values as native row aggregations.
 
-``field("k").count()`` is ``group_by("k").agg(count())`` whose rows become pairs. This holds for types whose values are
-equal and sorted alike in both. The floats 0.0 and -0.0 are one group, but two elements. Functions do not take dates
-and their like as keys, so these are always grouped.
+``field("k").count()`` equals ``group_by("k").agg(count())`` with its rows converted to pairs. This holds only for types
+that compare and sort alike in both forms: the floats 0.0 and -0.0 are one group, but two elements. Dates and similar
+types cannot be keys in the Python tier, so they are always rewritten.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _COUNT = f"{HIDDEN}count"
 
 
 def group_values(plan: Node) -> Node:
-    """Returns the plan with groups of rows in place of the different values of their columns."""
+    """Returns a plan that uses row aggregations to find or count the distinct values of a column."""
 
     def change(node: Node) -> Node:
         below = node.inputs[0] if len(node.inputs) == 1 else None
@@ -54,26 +54,28 @@ def group_values(plan: Node) -> Node:
 
 
 def _behind_values(node: Node, values: Apply, name: str) -> Node:
+    """Rewrites ``size()``, ``distinct()`` or ``count()`` of ``field(name)`` to work on the rows, if possible."""
     rows = values.input
-    known = {column.name: column.type for column in fields_of(rows) or ()}
+    types = {column.name: column.type for column in fields_of(rows) or ()}
     is_native = isinstance(before_steps(rows), Table | Join | GroupBy | RowBatches)
-    if not is_native and known.get(name) in ("int", "string", None):  # functions can do that, too
+    if not is_native and types.get(name) in ("int", "string", None):  # the Python tier handles these types too
         return node
-    if isinstance(node, Size) and known.get(name) in PLAIN_TYPES:
+    if isinstance(node, Size) and types.get(name) in PLAIN_TYPES:
         return node.reading((_without_nulls(rows, name),))
-    if known.get(name) not in _TYPES:
+    if types.get(name) not in _TYPES:
         return node
     if isinstance(node, Distinct) and not node.approx:
         return values.reading((_groups(rows, name, 0),))
     if isinstance(node, Group) and isinstance(node.aggregate, Counting) and node.aggregate.least <= INT_MAX:
         from mrcore.engine.functions.row_functions import PairOf
 
-        if node == Group(values, node.aggregate):  # without other fields
+        if node == Group(values, node.aggregate):  # no other options are set
             return Apply(_groups(rows, name, node.aggregate.least), "flat_map", PairOf(name, _COUNT))
     return node
 
 
 def _behind_counts(node: Node, pairs: Apply, name: str) -> Node:
+    """Moves ``top()`` or ``size()`` below the step that converts counted rows to pairs."""
     if isinstance(node, Sort):
         return pairs.reading((Limit(Order(pairs.input, ((_COUNT, True), (name, False))), node.limit),))
     return node.reading(pairs.inputs) if isinstance(node, Size) else node
@@ -83,7 +85,7 @@ def _without_nulls(rows: Node, name: str) -> Node:
     return Where(rows, Call("not", (Call("is_null", (Col(name),)),)))
 
 
-def _groups(rows: Node, name: str, least: int) -> Node:
-    """Returns a row for each value that is no null, with their number if ``least`` is not 0."""
-    groups = GroupBy(_without_nulls(rows, name), (name,), (RowAggregate(_COUNT, "count"),) if least else ())
-    return Where(groups, Call("not", (Call("less", (Col(_COUNT), Lit(least))),))) if least > 1 else groups
+def _groups(rows: Node, name: str, min_count: int) -> Node:
+    """Returns a plan with a row per distinct non-null value, counted and filtered unless ``min_count`` is 0."""
+    groups = GroupBy(_without_nulls(rows, name), (name,), (RowAggregate(_COUNT, "count"),) if min_count else ())
+    return Where(groups, Call("not", (Call("less", (Col(_COUNT), Lit(min_count))),))) if min_count > 1 else groups

@@ -1,7 +1,7 @@
-"""Expands the steps on Python elements that need all of them, such as sorts and joins, into operators and shuffles.
+"""Expands sorts, joins and other whole-dataset steps on Python elements into operators and shuffles.
 
-A sort has one partition, because those of a hash have no order among them, and sampling the input for ranges would call
-the user's functions twice. The reduce tasks still work in parallel: each takes a key range of that partition.
+A sort uses one partition, because hash partitions have no order among them, and sampling the input for key ranges would
+call user functions twice. The reduce tasks still run in parallel: each takes a key range of that partition.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from mrcore.plan.row_index import through_pickles
 
 
 def expanded(node: nodes.SortBy | nodes.CoGroup | nodes.Enumerate | nodes.Reduce) -> Node:
-    """Returns the nodes that do the work of one."""
+    """Returns the operators and shuffles that implement a sort, cogroup, enumeration or reduction."""
     if isinstance(node, nodes.SortBy):
         return _sorted(node)
     if isinstance(node, nodes.Reduce):
@@ -30,7 +30,7 @@ def expanded(node: nodes.SortBy | nodes.CoGroup | nodes.Enumerate | nodes.Reduce
         return Operate(through_pickles(nodes.RowIndex(rows, INDEX)), Builtin("map", "indexed_element"))
     if node.how != "cross":
         return _cogrouped(node)
-    # All elements get the same key, whose values stay in order.
+    # For a cross join, all elements get the same key, whose values stay in order.
     keyed = [Operate(in_logical_order(_storable(side)), Builtin("key_by", "nothing")) for side in node.branches]
     return Operate(_cogrouped(nodes.CoGroup(tuple(keyed), "inner")), Builtin("map", "value_of"))
 
@@ -49,7 +49,8 @@ def _reduced(node: nodes.Reduce) -> Node:
     if not getattr(aggregate, "commutative", False):
         elements = in_logical_order(elements)
     if isinstance(aggregate, Fold):
-        # A combiner alone would encode each element, and fold whenever the buffer is full, so by the task's memory.
+        # Fold each task's elements first. A combiner alone would encode every element, and would fold whenever its
+        # buffer is full, which depends on the task's memory.
         elements = Operate(elements, PythonFunction(MAP_PARTITIONS, UserObject(aggregate), called_by=aggregate.method))
     keyed = Operate(elements, Builtin("key_by", "nothing"))
     group = nodes.Group(keyed, aggregate, partitions=1, early=not keeps_all(aggregate))
@@ -68,5 +69,5 @@ def _cogrouped(node: nodes.CoGroup) -> Node:
 
 
 def _storable(elements: Node) -> Node:
-    """Returns elements that a shuffle can take: the values of ``group_by_key()`` become lists."""
+    """Returns a plan whose elements can be shuffled: the value iterators of ``group_by_key()`` become lists."""
     return Operate(elements, Builtin("map", "listed")) if has_groups(elements) else elements

@@ -1,4 +1,4 @@
-"""What the rules that move joins know of a plan: whose order shows, what is shared, and which steps are pure."""
+"""Facts that the join rules need: where row order matters, which nodes are shared, and which steps are pure."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 
 
 class JoinContext:
-    """The facts of one plan. The estimator and the prover may have served an earlier form of it.
+    """The analysis of one plan for the join rules. The estimator and prover may be reused from an earlier plan.
 
     Attributes:
-        nodes: inputs first.
-        hidden: the digests of the nodes whose order no result shows.
+        nodes: all nodes in topological order, inputs first.
+        hidden: the digests of the nodes whose order cannot affect any result.
     """
 
     def __init__(self, plan: Node, estimator: Estimator, prover: PurityProver) -> None:
@@ -39,14 +39,14 @@ class JoinContext:
         return self._readers[node.digest] > 1
 
     def is_joined_twice(self, rows: Node) -> bool:
-        """Whether further joins read the same rows, or other columns of them."""
+        """Whether several joins read these rows, ignoring projections."""
         return self._uses[_unprojected_digest(rows)] > 1
 
     def may_join_otherwise(self, rows: Node) -> bool:
-        """Whether an input of a join may get other keys, another side or another strategy.
+        """Whether a join input may be given different keys, a different side or a different strategy.
 
-        Joins that shuffle the same rows alike share that shuffle. A join that no longer does would scan and shuffle
-        the rows once more.
+        Joins that shuffle the same rows in the same way share that shuffle. Changing one of them would scan and shuffle
+        the rows a second time.
         """
         if isinstance(rows, nodes.Table) and self.is_shared(rows):
             return False
@@ -58,12 +58,12 @@ class JoinContext:
 
 
 def expressions_of(step: Node) -> list[Expression]:
-    """Returns those of a filter or a projection."""
+    """Returns the condition of a filter, or the expressions of a projection."""
     assert isinstance(step, nodes.Where | nodes.Select)
     return [step.condition] if isinstance(step, nodes.Where) else [value for _, value in step.columns]
 
 
 @nodes.cached_in_nodes(lambda node: node.inputs if isinstance(node, nodes.Select) else ())
 def _unprojected_digest(node: Node) -> bytes:
-    """Returns the digest of the rows below some projections. Two of these may become equal when columns are pruned."""
+    """Returns the digest of the node below any projections, since column pruning may make two projections equal."""
     return _unprojected_digest(node.input) if isinstance(node, nodes.Select) else node.digest

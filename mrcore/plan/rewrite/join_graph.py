@@ -1,8 +1,8 @@
-"""Finds the trees of joins whose order is free, and describes each as a query graph.
+"""Finds the trees of joins that may be reordered, and describes each as a query graph.
 
-A tree consists of inner, semi and anti joins whose rows come in no order that a result shows, and of the pure filters
-and plain projections between them. It ends at a node with several readers, at a computed column, and at a join whose
-keys are floats, of two types, or inside objects. What it reads are its *relations*.
+A tree consists of inner, semi and anti joins whose row order affects no result, and of the pure filters and plain
+projections between them. It ends at a node with several consumers, at a computed column, and at a join whose keys are
+floats, nested fields or of two different types. The inputs of a tree are its *relations*.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.rewrite.join_context import JoinContext
 
-RELATIONS_MAX = 16  # of one tree. Ordering takes cubic time, so a longer chain is ordered piece by piece.
+RELATIONS_MAX = 16  # per tree; ordering takes cubic time, so a longer chain is ordered piece by piece
 
 Attribute = tuple[int, str]
 """The number of a relation, and the name of one of its columns."""
@@ -32,7 +32,7 @@ class Relation(NamedTuple):
 
     Attributes:
         how: ``inner``; or ``semi`` or ``anti`` for the right input of such a join, which only filters.
-        on: of these two, the attribute that each of its keys is compared with.
+        on: for a semi or anti join, each left attribute with the key column that it is compared with.
     """
 
     rows: Node
@@ -48,12 +48,15 @@ class Predicate(NamedTuple):
 
 
 class JoinGraph(NamedTuple):
-    """A tree of joins. Relations are numbered in the whole plan, so that the graphs of subtrees combine as they are.
+    """The query graph of a tree of joins.
+
+    Relations are numbered across the whole plan, so that the graphs of subtrees can be merged without renumbering.
 
     Attributes:
-        equalities: the pairs of keys of its inner joins.
+        equalities: the key pairs of the inner joins.
         output: the attribute for each column of the result, in order.
-        written: the joins of the program, inputs first. Each names a relation of its left input and one of its right.
+        written: the joins in the user's order, inputs first. Each is a relation from its left input and one from its
+            right input.
     """
 
     relations: dict[int, Relation]
@@ -64,11 +67,11 @@ class JoinGraph(NamedTuple):
 
 
 def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
-    """Returns the graphs by the digests of their last joins."""
+    """Returns the graph of each reorderable tree, keyed by the digest of its topmost join."""
     graphs: dict[bytes, JoinGraph] = {}
 
     def graph_of_input(rows: Node, number: int, relations_max: int) -> JoinGraph:
-        """Takes the graph of a subtree out of ``graphs``, or else returns that of a single relation."""
+        """Removes and returns the graph of a mergeable subtree, or else returns a graph of one relation."""
         steps = []
         below = rows
         while not context.is_shared(below) and (isinstance(below, nodes.Where) or _only_copies(below)):
@@ -93,12 +96,12 @@ def find_join_graphs(context: JoinContext) -> dict[bytes, JoinGraph]:
             relation = Relation(join.right, join.how, tuple(zip(left_keys, join.right_on, strict=True)))
             right = JoinGraph({2 * position + 1: relation}, [], [], {}, [])
             equalities = []
-        taken = renamed(join, left.output, right.output)
+        right_names = renamed(join, left.output, right.output)
         graphs[join.digest] = JoinGraph(
             left.relations | right.relations,
             [*left.equalities, *right.equalities, *equalities],
             [*left.predicates, *right.predicates],
-            left.output | {new: right.output[old] for new, old in taken},
+            left.output | {new: right.output[old] for new, old in right_names},
             [*left.written, *right.written, (min(left.relations), min(right.relations))],
         )
     return graphs
@@ -110,16 +113,20 @@ def _is_movable(join: nodes.Join) -> bool:
         return False
     left, right = [{column.name: column.type for column in columns} for columns in join.columns]
     keys = zip(join.left_on, join.right_on, strict=True)
-    # Equal floats may differ in the sign of a zero, so it shows which side a key comes from.
-    has_plain_keys = all(left.get(own) == right.get(other) not in (None, "float") for own, other in keys)
+    # Float keys are not interchangeable: 0.0 equals -0.0, so the result would reveal which side a key came from.
+    has_plain_keys = all(
+        left.get(left_key) == right.get(right_key) not in (None, "float") for left_key, right_key in keys
+    )
     return has_plain_keys and all(map(can_materialize, join.columns))
 
 
 def _only_copies(node: Node) -> bool:
+    """Whether a node is a projection that only selects or renames columns."""
     return isinstance(node, nodes.Select) and all(isinstance(value, Col) for _, value in node.columns)
 
 
 def _after_steps(graph: JoinGraph, steps: Sequence[Node]) -> JoinGraph:
+    """Returns the graph with the filters in ``steps`` added as predicates, and their projections applied."""
     output = graph.output
     for step in steps:
         if isinstance(step, nodes.Where):
