@@ -94,10 +94,16 @@ class _Rewriter:
         """Classifies a node by what its consumers need. They must have been classified already."""
         readers = self._readers[node]
         for reader in readers:
-            passes_on = isinstance(reader, _ROW_STEPS | nodes.Sample) or _passes_rows(reader)
-            if reader in self._carried if passes_on else _takes_values(reader) and _has_objects(node):
+            passes_through = isinstance(reader, _ROW_STEPS | nodes.Sample) or _passes_rows(reader)
+            if passes_through:
+                is_carried = reader in self._carried
+                is_opaque = reader in self._opaque
+            else:
+                is_carried = _takes_values(reader) and _has_objects(node)
+                is_opaque = _needs_objects(reader)
+            if is_carried:
                 self._carried.add(node)
-            if reader in self._opaque if passes_on else _needs_objects(reader):
+            if is_opaque:
                 self._opaque.add(node)
         is_projection = isinstance(node, nodes.GroupBy) or (isinstance(node, nodes.Select) and not node.keeps)
         if is_projection or (isinstance(node, _ROW_STEPS) and len(readers) == 1 and readers[0] in self._projected):
