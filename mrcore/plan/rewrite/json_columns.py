@@ -1,7 +1,8 @@
-"""Lets columns of type ``json``, whose values may each have another type, be keys, numbers and operands.
+"""Lets ``json`` columns, in which each value may have a different type, be used as keys, numbers and operands.
 
-Groups and joins know only plain types. So such a key is a string while they work, and becomes its value again behind
-them (:mod:`mrcore.engine.expr.json_values`). Likewise a timedelta is an int of microseconds, for keys and aggregates.
+Aggregations and joins support only plain types. A ``json`` key is therefore encoded as a string before them and decoded
+afterwards (:mod:`mrcore.engine.expr.json_values`). Likewise, a timedelta is encoded as integer microseconds for keys
+and aggregates.
 """
 
 from __future__ import annotations
@@ -37,17 +38,18 @@ if TYPE_CHECKING:
 
 
 def key_json_values(plan: Node) -> Node:
-    """Returns the plan with strings in place of the keys of type ``json``, whose readers parse numbers for groups."""
-    restoring: dict[bytes, None] = {}
+    """Returns a plan that encodes ``json`` keys as strings, and has readers parse the numbers that are aggregated."""
+    decoding_steps: dict[bytes, None] = {}
 
     def change(node: Node) -> Node:
-        if isinstance(node, Changes) and node.input.digest in restoring:  # it must follow groups directly
+        # changes() must directly follow the aggregation.
+        if isinstance(node, Changes) and node.input.digest in decoding_steps:
             return node.input.reading((node.reading(node.input.inputs),))
         if isinstance(node, GroupBy):
             node = _parsed_by_reader(node)
-            if (made := _groups(node, spares_first_and_last=plan.is_bounded)) is not node:
-                restoring[made.digest] = None
-            return made
+            if (rewritten := _groups(node, spares_first_and_last=plan.is_bounded)) is not node:
+                decoding_steps[rewritten.digest] = None
+            return rewritten
         if isinstance(node, Best) and (names := _of_json(node.input, node.by)):
             return _restored(node.reading((_keyed(node.input, names),)), node, names)
         return _join(node) if isinstance(node, Join) else node
@@ -56,7 +58,10 @@ def key_json_values(plan: Node) -> Node:
 
 
 def _parsed_by_reader(groups: GroupBy) -> GroupBy:
-    """Has the reader parse columns that are used only as numbers: it can name a faulty line, and leave it out."""
+    """Returns the aggregation with its JSON reader set to parse the mixed columns that are used only as numbers.
+
+    Unlike a later step, the reader can report the position of a bad line, and skip it.
+    """
     steps = list[Node]()
     below = groups.input
     while isinstance(below, Select | Where | Clocked | InWindows | InSessions):
@@ -64,87 +69,99 @@ def _parsed_by_reader(groups: GroupBy) -> GroupBy:
         below = below.input
     if not isinstance(below, Table) or not isinstance(below.form, JsonLines):
         return groups
-    mixed = {one.name: one for one in below.columns if one.type == "json" and (one.numbers or one.unseen)}
-    if not mixed:
+    mixed_columns = {
+        column.name: column for column in below.columns if column.type == "json" and (column.numbers or column.unseen)
+    }
+    if not mixed_columns:
         return groups
-    parsed = dict[str, None]()
-    others = dict(columns_used(groups.by, groups.aggregates))  # names that are used in another way
+    parsed_names = dict[str, None]()
+    other_uses = dict(columns_used(groups.by, groups.aggregates))  # names that are used in another way
 
     def of_call(call: Call, names: list[str]) -> str:
-        (parsed if call.operation in PARSES else others).update(dict.fromkeys(names))
+        (parsed_names if call.operation in PARSES else other_uses).update(dict.fromkeys(names))
         return ""
 
     for step in steps:
         if isinstance(step, Select | Where):
-            for name, one in step.columns if isinstance(step, Select) else (("", step.condition),):
-                copied = fold(one, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call)
-                others |= dict.fromkeys((name, copied))
+            for name, value in step.columns if isinstance(step, Select) else (("", step.condition),):
+                copied = fold(value, lambda leaf: leaf.name if isinstance(leaf, Col) else "", of_call)
+                other_uses |= dict.fromkeys((name, copied))
         elif isinstance(step, Clocked):
-            others |= dict.fromkeys((step.step.time, *step.step.ids))
-    outer = {name.partition(".")[0] for name in others} | others.keys()
-    if not (names := {name for name in parsed if name in mixed and name not in outer}):
+            other_uses |= dict.fromkeys((step.step.time, *step.step.ids))
+    excluded_names = {name.partition(".")[0] for name in other_uses} | other_uses.keys()
+    if not (names := {name for name in parsed_names if name in mixed_columns and name not in excluded_names}):
         return groups
-    made: Node = msgspec.structs.replace(
+    rows: Node = msgspec.structs.replace(
         below,
         columns=tuple(
             [
-                msgspec.structs.replace(one, type=one.numbers or "float", numbers=one.numbers or "float")
-                if one.name in names
-                else one
-                for one in below.columns
+                msgspec.structs.replace(column, type=column.numbers or "float", numbers=column.numbers or "float")
+                if column.name in names
+                else column
+                for column in below.columns
             ]
         ),
     )
     for step in reversed(steps):
-        made = step.reading((made,))
-    return msgspec.structs.replace(groups, input=made)
+        rows = step.reading((rows,))
+    return msgspec.structs.replace(groups, input=rows)
 
 
 def key_first_and_last(groups: Node, pickled: Collection[str]) -> Node:
-    """Gives keys to ``first`` and ``last`` of a bounded plan, which :func:`key_json_values` leaves for cells.
+    """Encodes the ``json`` inputs of ``first`` and ``last`` as keys, in an aggregation of a bounded plan.
+
+    :func:`key_json_values` skips these aggregates so that the cell rewrite can handle them first.
 
     Args:
-        pickled: columns that may have values which JSON lacks.
+        pickled: the columns to pickle instead, because JSON may be unable to represent their values.
     """
     assert isinstance(groups, GroupBy)
     return _groups(groups, pickled, spares_first_and_last=False)
 
 
 def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_last: bool) -> Node:
-    spared = ("first", "last") if spares_first_and_last else ()
-    keyed = [
-        one
-        for one in node.aggregates
-        if one.function != "count"
+    """Returns an aggregation between projections that encode and decode its ``json`` keys and inputs.
+
+    Args:
+        pickled: the columns to pickle instead of encoding them as keys.
+        spares_first_and_last: leave the inputs of ``first`` and ``last`` unencoded.
+    """
+    skipped_functions = ("first", "last") if spares_first_and_last else ()
+    encoded_aggregates = [
+        aggregate
+        for aggregate in node.aggregates
+        if aggregate.function != "count"
         and (
-            (one.definition.takes == "any" and one.function not in spared)
-            or one.column in pickled
-            or _is_timedelta(node.input, one.column)
+            (aggregate.definition.takes == "any" and aggregate.function not in skipped_functions)
+            or aggregate.column in pickled
+            or _is_timedelta(node.input, aggregate.column)
         )
     ]
-    names = _of_json(node.input, (*node.by, *[one.column for one in keyed]))
+    names = _of_json(node.input, (*node.by, *[aggregate.column for aggregate in encoded_aggregates]))
     if not names:
         return node
     from mrcore.plan.schemas import unused_name
 
-    used = tuple(columns_used(node.by, node.aggregates))
-    taken = (*used, *[one.name for one in node.aggregates])
-    keys = {name: unused_name(f"key of {name}", taken) for name in names}
+    used_names = tuple(columns_used(node.by, node.aggregates))
+    reserved_names = (*used_names, *[aggregate.name for aggregate in node.aggregates])
+    keys = {name: unused_name(f"key of {name}", reserved_names) for name in names}
 
-    def renamed(some: Iterable[str]) -> tuple[str, ...]:
-        return tuple([keys.get(name, name) for name in some])
+    def renamed(column_names: Iterable[str]) -> tuple[str, ...]:
+        return tuple([keys.get(name, name) for name in column_names])
 
     aggregates = tuple(
         [
-            msgspec.structs.replace(one, column=keys.get(one.column, one.column)) if one in keyed else one
-            for one in node.aggregates
+            msgspec.structs.replace(aggregate, column=keys.get(aggregate.column, aggregate.column))
+            if aggregate in encoded_aggregates
+            else aggregate
+            for aggregate in node.aggregates
         ]
     )
     windows = node.input if isinstance(node.input, InWindows | InSessions) else None
-    kept = [name for name in columns_used(renamed(node.by), aggregates) if name not in keys.values()]
+    plain_names = [name for name in columns_used(renamed(node.by), aggregates) if name not in keys.values()]
     if windows is not None:
-        kept = [*[name for name in kept if name not in BOUNDS], *TIMES]
-    columns: list[tuple[str, Expression]] = [(name, Col(name)) for name in kept]
+        plain_names = [*[name for name in plain_names if name not in BOUNDS], *TIMES]
+    columns: list[tuple[str, Expression]] = [(name, Col(name)) for name in plain_names]
     for name, key in keys.items():
         value = Call("cells.pickled", (Col(name), Lit("binary"))) if name in pickled else _key(node.input, name)
         columns.append((key, value))
@@ -153,35 +170,44 @@ def _groups(node: GroupBy, pickled: Collection[str] = (), *, spares_first_and_la
         windows = msgspec.structs.replace(windows, by=renamed(windows.by))
     rows = rows if windows is None else windows.reading((rows,))
     results = [(name, _value(node, name, keys[name]) if name in keys else Col(name)) for name in node.shown or node.by]
-    for one in node.aggregates:
-        is_key = one in keyed and one.definition.returns != "int" and one.column in keys
-        if is_key and one.column in pickled:
-            results.append((one.name, Call("cells.unpickled", (Col(one.name), Lit("json")))))
+    for aggregate in node.aggregates:
+        is_key = aggregate in encoded_aggregates and aggregate.definition.returns != "int" and aggregate.column in keys
+        if is_key and aggregate.column in pickled:
+            results.append((aggregate.name, Call("cells.unpickled", (Col(aggregate.name), Lit("json")))))
         else:
-            results.append((one.name, _value(node.input, one.column, one.name) if is_key else Col(one.name)))
+            results.append(
+                (
+                    aggregate.name,
+                    _value(node.input, aggregate.column, aggregate.name) if is_key else Col(aggregate.name),
+                )
+            )
     return Select(GroupBy(rows, renamed(node.by), aggregates, shown=renamed(node.shown)), tuple(results))
 
 
 def _join(node: Join) -> Node:
-    mixed = _of_json(node.left, node.left_on), _of_json(node.right, node.right_on)
-    if not any(mixed):
+    """Returns a join with its ``json`` keys encoded before it and decoded after it."""
+    json_keys = _of_json(node.left, node.left_on), _of_json(node.right, node.right_on)
+    if not any(json_keys):
         return node
     types = {column.name: column.type for column in fields_of(node.left) or ()}
-    left = list[str]()
-    right: dict[str, Expression] = {}
-    for a, b in zip(node.left_on, node.right_on, strict=True):
-        if a in mixed[0] or (b in mixed[1] and node.how in ("right", "outer")):
-            left.append(a)
-            right[b] = _key(node.right, b)
-        elif b in mixed[1]:  # the left key keeps its type, and values of other types have no partner
-            right[b] = Call(f"json_if_{types[a]}", (Col(b),))
-    made = node.reading((_keyed(node.left, left), Select(node.right, tuple(right.items()), keeps=True)))
-    return _restored(made, node, left)
+    left_names = list[str]()
+    right_conversions: dict[str, Expression] = {}
+    for left_key, right_key in zip(node.left_on, node.right_on, strict=True):
+        if left_key in json_keys[0] or (right_key in json_keys[1] and node.how in ("right", "outer")):
+            left_names.append(left_key)
+            right_conversions[right_key] = _key(node.right, right_key)
+        elif right_key in json_keys[1]:  # the left key keeps its type, and right values of other types match nothing
+            right_conversions[right_key] = Call(f"json_if_{types[left_key]}", (Col(right_key),))
+    join = node.reading(
+        (_keyed(node.left, left_names), Select(node.right, tuple(right_conversions.items()), keeps=True))
+    )
+    return _restored(join, node, left_names)
 
 
 def _of_json(rows: Node, names: Iterable[str]) -> list[str]:
-    found = {column.name for column in fields_of(rows) or () if column.type == "json"}
-    return [name for name in dict.fromkeys(names) if name in found]
+    """Returns the distinct ``names`` that are columns or nested fields of type ``json``."""
+    json_columns = {column.name for column in fields_of(rows) or () if column.type == "json"}
+    return [name for name in dict.fromkeys(names) if name in json_columns]
 
 
 def _is_timedelta(rows: Node, name: str) -> bool:
@@ -189,21 +215,30 @@ def _is_timedelta(rows: Node, name: str) -> bool:
 
 
 def _key(rows: Node, name: str) -> Expression:
+    """Returns the expression that encodes a ``json`` column as a string key, or a timedelta as microseconds."""
     return Call("dt.to_microseconds" if _is_timedelta(rows, name) else "json_key", (Col(name),))
 
 
 def _value(rows: Node, name: str, key: str) -> Expression:
-    """Returns the values of a column of some rows, given the column that has their keys."""
+    """Returns the expression that decodes column ``key`` back to the values of column ``name`` of ``rows``."""
     return Call("dt.from_microseconds" if _is_timedelta(rows, name) else "json_of_key", (Col(key),))
 
 
 def _keyed(rows: Node, names: list[str]) -> Node:
+    """Returns a plan that replaces the named ``json`` columns with their encoded keys."""
     return Select(rows, tuple([(name, _key(rows, name)) for name in names]), keeps=True) if names else rows
 
 
-def _restored(rows: Node, meant: Node, names: list[str]) -> Node:
-    """Returns rows with the columns of ``meant``. A key from inside an object was a column only for a while."""
-    wanted = dict.fromkeys(column.name for column in columns_of(meant) or ())
-    if all(name in wanted for name in names):
-        return Select(rows, tuple([(name, _value(meant, name, name)) for name in names]), keeps=True) if names else rows
-    return Select(rows, tuple([(name, _value(meant, name, name) if name in names else Col(name)) for name in wanted]))
+def _restored(rows: Node, original: Node, names: list[str]) -> Node:
+    """Returns a plan that decodes the keys ``names`` and has the columns of ``original``.
+
+    Temporary columns that held nested keys are dropped.
+    """
+    output_names = dict.fromkeys(column.name for column in columns_of(original) or ())
+    if all(name in output_names for name in names):
+        return (
+            Select(rows, tuple([(name, _value(original, name, name)) for name in names]), keeps=True) if names else rows
+        )
+    return Select(
+        rows, tuple([(name, _value(original, name, name) if name in names else Col(name)) for name in output_names])
+    )

@@ -1,4 +1,4 @@
-"""Gives the keyed operators of a batch job what a stream has by itself: nested values, and the last event's time."""
+"""Gives keyed operators in a batch job two things that a stream provides: nested values, and the last event time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def with_last_events(plan: Node) -> Node:
-    """Returns a plan in which each ``process()`` with timers has a further input for each clock: its greatest time."""
+    """Returns a plan that gives each ``process()`` with timers an extra input per clock: its maximum event time."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, nodes.Keyed) or getattr(type(node.code), "on_timer", None) in (
@@ -30,18 +30,26 @@ def with_last_events(plan: Node) -> Node:
         ):
             return node
         clocks = [below for below in nodes.walk(node) if isinstance(below, nodes.Clocked)]
-        first = [one for one in clocks if not any(isinstance(below, nodes.Clocked) for below in nodes.walk(one.input))]
-        plain = dict.fromkeys(
-            [replace(one, step=Clock(one.step.time, one.step.multiply, one.step.divide)) for one in first]
+        source_clocks = [
+            clock for clock in clocks if not any(isinstance(below, nodes.Clocked) for below in nodes.walk(clock.input))
+        ]
+        plain_clocks = dict.fromkeys(
+            [
+                replace(clock, step=Clock(clock.step.time, clock.step.multiply, clock.step.divide))
+                for clock in source_clocks
+            ]
         )
-        latest = [nodes.GroupBy(rows, (), (RowAggregate(LATEST.name, "max", TIMES[0]),)) for rows in plain]
-        return replace(node, branches=(*node.branches, *latest))
+        max_times = [nodes.GroupBy(rows, (), (RowAggregate(LATEST.name, "max", TIMES[0]),)) for rows in plain_clocks]
+        return replace(node, branches=(*node.branches, *max_times))
 
     return nodes.rebuild(plan, change)
 
 
 def with_native_columns(node: nodes.Keyed) -> Node:
-    """Returns the same rows, of which the kernels get pickles in place of the values that only Python has."""
+    """Returns the keyed operator with nested and wide columns pickled on input and unpickled on output.
+
+    This lets the kernels move values that only Python can represent.
+    """
     step = node.step
     inputs = list(node.branches)
     for number, columns in enumerate(node.columns[: len(step.input_sides)]):
@@ -51,18 +59,26 @@ def with_native_columns(node: nodes.Keyed) -> Node:
     if inputs == list(node.branches) and not decodings:
         return node
     code = node.code
-    native = replace(step, sides=tuple([replace(side, columns=_pickled(side.columns)) for side in step.sides]))
-    if isinstance(native, Process):
-        given = [name for name, *_ in _encodings(step.sides[0].columns)]
-        code = WithPickledColumns(code, tuple(given), tuple([name for name, *_ in decodings]), step.sides[0].key)
-        native = replace(native, schema=_pickled(native.schema))
-    keyed = replace(node, branches=tuple(inputs), step=native, code=code, columns=tuple(map(_pickled, node.columns)))
+    native_step = replace(step, sides=tuple([replace(side, columns=_pickled(side.columns)) for side in step.sides]))
+    if isinstance(native_step, Process):
+        pickled_names = [name for name, *_ in _encodings(step.sides[0].columns)]
+        code = WithPickledColumns(
+            code, tuple(pickled_names), tuple([name for name, *_ in decodings]), step.sides[0].key
+        )
+        native_step = replace(native_step, schema=_pickled(native_step.schema))
+    keyed = replace(
+        node, branches=tuple(inputs), step=native_step, code=code, columns=tuple(map(_pickled, node.columns))
+    )
     return nodes.Operate(keyed, Builtin("map", "DecodeValues", (decodings,))) if decodings else keyed
 
 
 def _encodings(columns: Iterable[Column]) -> tuple[tuple[str, str, str, str], ...]:
-    return tuple([(one.name, one.name, one.type, "pickle") for one in columns if one.type not in PLAIN_TYPES])
+    """Returns ``(name, source, type, "pickle")`` for each column that does not have a plain type."""
+    return tuple(
+        [(column.name, column.name, column.type, "pickle") for column in columns if column.type not in PLAIN_TYPES]
+    )
 
 
 def _pickled(columns: Iterable[Column]) -> tuple[Column, ...]:
+    """Returns the columns with each non-plain type replaced by ``binary``."""
     return tuple([column if column.type in PLAIN_TYPES else Column(column.name, "binary") for column in columns])

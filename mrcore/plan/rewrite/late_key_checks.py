@@ -1,7 +1,8 @@
-"""Moves the check for late keys of JSON toward the scan, so that ``drop()`` can prune the steps before it.
+"""Moves the check for extra JSON keys toward the scan, so that ``drop()`` can prune the steps before it.
 
-``drop()`` leaves out the keys that the schema lacks, and tells the user of the first one. That check needs whole rows,
-so projection pushdown stops at it. It finds the same keys below ``with_columns()`` and a sort, which keep every row.
+``drop()`` omits keys that are not in the schema, and reports the first such key to the user. That check needs whole
+rows, so projection pushdown stops at it. It can move below ``with_columns()`` and sorts, which keep every row, and
+still find the same keys.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from mrcore.plan.rewrite.samples import nodes_below_samples
 
 
 def push_late_key_checks(plan: nodes.Node) -> nodes.Node:
-    """Returns a bounded plan in which the check of each ``drop()`` precedes the steps that it can pass."""
+    """Returns a bounded plan in which each ``drop()`` checks for extra JSON keys as early as possible."""
     plan_nodes = nodes.walk(plan)
     reader_counts = Counter(source for node in plan_nodes for source in node.inputs)
-    below_samples = nodes_below_samples(plan_nodes)  # their steps decide which rows are drawn
+    below_samples = nodes_below_samples(plan_nodes)  # changing these would change which rows are sampled
     rebuilt: dict[nodes.Node, nodes.Node] = {}
     for node in plan_nodes:
         rebuilt[node] = node.reading(tuple([rebuilt[source] for source in node.inputs]))
@@ -40,13 +41,14 @@ def push_late_key_checks(plan: nodes.Node) -> nodes.Node:
 
 
 def _is_checked_drop(node: nodes.Node) -> bool:
+    """Whether a node drops columns directly after the check for extra JSON keys."""
     if not isinstance(node, nodes.SelectRemaining) or not only_drops_other_keys(node.input):
         return False
     return len(node.columns) < len(column_names(node.input))
 
 
 def _may_follow_check(step: nodes.Node) -> bool:
-    """Whether a step keeps all rows and reads no field inside an object, which is unknown after the check."""
+    """Whether a step keeps all rows and reads no nested field, since those are unknown after the check."""
     if type(step) is nodes.Order:
         names_read = {name for name, _ in step.by}
     elif type(step) is nodes.Select and step.keeps:

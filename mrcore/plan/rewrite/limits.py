@@ -1,4 +1,4 @@
-"""The rule for limits: a step makes no more elements than the next one takes."""
+"""Limit pushdown: a step produces no more elements than its consumer reads."""
 
 from __future__ import annotations
 
@@ -35,48 +35,51 @@ if TYPE_CHECKING:
 
 
 def push_limit(plan: Node) -> Node:
-    """Lowers the limits of ``top()``, ``limit()``, ``slice()`` and ``sort_by()`` to what the next step takes."""
+    """Returns a plan in which ``top()``, ``limit()``, ``slice()`` and sorts produce only the rows that are read."""
     nodes = walk(plan)
-    readers = Counter(one.digest for node in nodes for one in node.inputs)
-    made: dict[bytes, Node] = {}
-    alone = set[bytes]()  # nodes with one reader; others keep what their other readers want
+    consumer_counts = Counter(source.digest for node in nodes for source in node.inputs)
+    rebuilt_nodes: dict[bytes, Node] = {}
+    unshared = set[bytes]()  # only nodes with a single consumer may be limited
     for node in nodes:
-        new = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(new, Slice):
-            new = _limited_slice(new, alone)
+            new = _limited_slice(new, unshared)
         elif isinstance(new, Sort | Collect | Limit):
-            new = _limited(new, alone)
-        made[node.digest] = new
-        if readers[node.digest] == 1:
-            alone.add(new.digest)
-    return made[plan.digest]
+            new = _limited(new, unshared)
+        rebuilt_nodes[node.digest] = new
+        if consumer_counts[node.digest] == 1:
+            unshared.add(new.digest)
+    return rebuilt_nodes[plan.digest]
 
 
-def _limited(node: Any, alone: Collection[bytes]) -> Node:
-    """Returns a node with a limit of its own, and with a limit below it."""
+def _limited(node: Any, unshared: Collection[bytes]) -> Node:
+    """Returns a ``top``, ``collect`` or ``limit`` node with its limit merged with, or pushed into, its input.
+
+    ``unshared`` holds the digests of the nodes with a single consumer.
+    """
     below = node.input
-    if isinstance(below, Limit) and below.digest in alone and not isinstance(node, Sort):
+    if isinstance(below, Limit) and below.digest in unshared and not isinstance(node, Sort):
         limit = below.limit if node.limit is None else min(node.limit, below.limit)
         node = msgspec.structs.replace(node, input=below.input, limit=limit)
         below = node.input
     if node.limit is None:
         return node  # type: ignore[no-any-return]
     if isinstance(below, Sort):
-        best = msgspec.structs.replace(below, limit=max(1, min(node.limit, below.limit)))
-        return best if isinstance(node, Sort) else node.reading((best,))
-    found = None if isinstance(node, Sort) else _first_of(below, node.limit, alone)
-    return node if found is None else node.reading((found,))  # type: ignore[no-any-return]
+        top = msgspec.structs.replace(below, limit=max(1, min(node.limit, below.limit)))
+        return top if isinstance(node, Sort) else node.reading((top,))
+    limited_input = None if isinstance(node, Sort) else _first_of(below, node.limit, unshared)
+    return node if limited_input is None else node.reading((limited_input,))  # type: ignore[no-any-return]
 
 
-def _limited_slice(node: Slice, alone: Collection[bytes]) -> Node:
-    """Returns a slice below which a sort is a top-N, if only its first or its last rows are wanted."""
+def _limited_slice(node: Slice, unshared: Collection[bytes]) -> Node:
+    """Returns a slice whose input sort has become a top-N, if only its first or last rows are needed."""
     if node.rows_read is not None:
-        first = _first_of(node.input, node.rows_read, alone)
+        first = _first_of(node.input, node.rows_read, unshared)
         return node if first is None else node.reading((first,))
-    steps, sort = _one_by_one_steps(node.input, alone)
-    if node.start >= 0 or sort.digest not in alone or type(sort) is not Order or not sort.columns:
+    steps, sort = _one_by_one_steps(node.input, unshared)
+    if node.start >= 0 or sort.digest not in unshared or type(sort) is not Order or not sort.columns:
         return node
-    # Behind a shuffle, reversed rows would arrive in their logical order, and so tie otherwise than in the whole sort.
+    # After a shuffle, the reversed rows would arrive in logical order, and ties would differ from the full sort.
     if not isinstance(before_steps(sort.input), Table) or not all(map(_only_selects, steps)):
         return node
     # The last rows of a stable sort are the first ones of the opposite sort of the reversed input.
@@ -88,36 +91,36 @@ def _limited_slice(node: Slice, alone: Collection[bytes]) -> Node:
 
 
 def _only_selects(step: Node) -> bool:
-    """Whether a step can neither fail nor count anything in the rows that it no longer gets."""
+    """Whether a step only copies columns, so that giving it fewer rows cannot hide an error or change a count."""
     return isinstance(step, Select) and all(isinstance(value, Col) for _, value in step.columns)
 
 
-def _one_by_one_steps(node: Node, alone: Collection[bytes]) -> tuple[list[Node], Node]:
-    """Returns the steps that end in a node and make one element of each, last first, and the node below them."""
+def _one_by_one_steps(node: Node, unshared: Collection[bytes]) -> tuple[list[Node], Node]:
+    """Returns the unshared one-to-one steps that end at ``node``, last step first, and the node below them."""
     steps = []
-    while node.digest in alone and _is_one_by_one(node):
+    while node.digest in unshared and _is_one_by_one(node):
         steps.append(node)
         node = node.inputs[0]
     return steps, node
 
 
-def _first_of(node: Node, limit: int, alone: Collection[bytes]) -> Node | None:
-    """Returns the node over rows of which only so many are sorted or numbered; None if it takes no such rows."""
-    steps, node = _one_by_one_steps(node, alone)
-    if node.digest in alone and isinstance(node, Slice):
-        return on_top_of(_limited_slice(_first_of_slice(node, limit), alone), steps)
-    if node.digest in alone and isinstance(node, RowIndex):
-        return on_top_of(_limited(Limit(node.input, limit), alone), [*steps, node])
-    if node.digest in alone and isinstance(node, SortBy):
+def _first_of(node: Node, limit: int, unshared: Collection[bytes]) -> Node | None:
+    """Returns the plan with ``limit`` pushed into a sort, slice or row index below it, or None if there is none."""
+    steps, node = _one_by_one_steps(node, unshared)
+    if node.digest in unshared and isinstance(node, Slice):
+        return on_top_of(_limited_slice(_first_of_slice(node, limit), unshared), steps)
+    if node.digest in unshared and isinstance(node, RowIndex):
+        return on_top_of(_limited(Limit(node.input, limit), unshared), [*steps, node])
+    if node.digest in unshared and isinstance(node, SortBy):
         return on_top_of(msgspec.structs.replace(node, limit=limit), steps)
-    if node.digest not in alone or not isinstance(node, Order):
+    if node.digest not in unshared or not isinstance(node, Order):
         return None
     first = FirstOfOrder(input=node.input, by=node.by, names=node.names, columns=node.columns, limit=limit)
     return on_top_of(first, steps)
 
 
 def _first_of_slice(node: Slice, limit: int) -> Slice:
-    """Returns a slice that begins with the same ``limit`` rows, and has no more if that can be known in advance."""
+    """Returns the slice narrowed to its first ``limit`` rows, or unchanged if that depends on the input size."""
     limit = min(limit, 1 << 62)
     if node.is_reversed:
         is_whole = node.start == 0 and node.stop is None
@@ -129,6 +132,7 @@ def _first_of_slice(node: Slice, limit: int) -> Slice:
 
 
 def _is_one_by_one(node: Node) -> bool:
+    """Whether a step outputs exactly one element for each input element, in order."""
     if isinstance(node, Apply):
         return node.kind in ("map", "key_by") and node.hooks == Hooks()
     return isinstance(node, Select | SortedRows | Verify)

@@ -1,7 +1,7 @@
-"""Reads text files natively as tables, where a function of ours would make a row of each line.
+"""Reads text files natively as tables, where a built-in Python function would otherwise turn each line into a row.
 
-The logical plan keeps the function, so that the streams that began with it go on. The scan captures only the groups
-that are read.
+The logical plan keeps the function, so that streams that started with it can resume. The scan captures only the regex
+groups that are used.
 """
 
 from __future__ import annotations
@@ -31,15 +31,16 @@ from mrcore.plan.rewrite.samples import nodes_below_samples
 
 
 def read_line_tables(plan: Node) -> Node:
-    """Returns the plan with a table in the place of ``read_text().extract()``, and of lines that are used as rows.
+    """Returns a plan with table scans in place of ``read_text().extract()`` and of lines that are used as rows.
 
-    Those below a ``sample()`` stay, because a table would have other rows in the sample of the same seed.
+    Nodes below a ``sample()`` are unchanged, because a table would yield a different sample for the same seed.
     """
     sampled = nodes_below_samples(walk(plan))
     return rebuild(plan, lambda node: node if node in sampled else _table_of(node) or node)
 
 
 def _table_of(node: Node) -> Node | None:
+    """Returns a table scan equivalent to a node that turns lines into rows, or None if it does not qualify."""
     if not isinstance(node, Apply):
         return None
     scan = node.input
@@ -62,6 +63,7 @@ def _table_of(node: Node) -> Node | None:
 
 
 def _read(scan: Scan, form: TextLines, columns: tuple[Column, ...]) -> Table:
+    """Returns a table that reads the same files as a text scan."""
     if isinstance(scan, FollowedScan):
         return FollowedTable(scan.paths, form, columns, scan.raw, listener=scan.listener)
     return Table(scan.paths, form, columns, scan.raw, cut=scan.cut)

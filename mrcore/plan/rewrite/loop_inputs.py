@@ -1,7 +1,8 @@
-"""Partitions the constant input of a loop once, by the key of the groups that each round makes of it.
+"""Partitions the constant input of a loop once, by the key on which each iteration aggregates it.
 
-A round such as ``edges.join(ranks, on="source").group_by("target")`` then finds all rows of a group in one partition.
-If the join is a broadcast join, the round needs no shuffle (:mod:`mrcore.stages.aggregate.partitioned_groups`).
+An iteration such as ``edges.join(ranks, on="source").group_by("target")`` then finds all rows of a group in one
+partition. If the join is a broadcast join, the iteration needs no shuffle
+(:mod:`mrcore.stages.aggregate.partitioned_groups`).
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-INPUT_BYTES_MIN = 4 << 20  # the groups of a smaller input are shuffled in less time than its partitions take
-DEPTH_MAX = 16  # of the nodes between an aggregation and a join
+INPUT_BYTES_MIN = 4 << 20  # for a smaller input, shuffling the groups is faster than partitioning
+DEPTH_MAX = 16  # the number of nodes searched between an aggregation and a join
 
 
 class _Candidate(NamedTuple):
@@ -45,48 +46,55 @@ class _Candidate(NamedTuple):
 
     @property
     def key(self) -> tuple[bytes, tuple[str, ...]]:
-        """What is the same in each round."""
+        """The input's digest and key columns, which identify the candidate across iterations."""
         return self.join.inputs[self.side].digest, self.by
 
 
 def partition_loop_inputs(plan: Node) -> Node:
-    """Returns the plan in which each large join input that several aggregations group alike is partitioned."""
+    """Returns a plan that pre-partitions each large join input which several aggregations group by the same key."""
     nodes = walk(plan)
     unordered = nodes_with_hidden_order(nodes)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
-    found = {node.digest: list(_candidates(node, readers)) for node in nodes if _may_finish_in_place(node)}
-    uses = Counter(key for candidates in found.values() for key in dict.fromkeys(one.key for one in candidates))
-    chosen: dict[bytes, _Candidate] = {}  # by its join
-    grouped = set[bytes]()
-    for digest, candidates in found.items():
-        repeated = [one for one in candidates if uses[one.key] > 1]
+    candidates_by_group = {
+        node.digest: list(_candidates(node, readers)) for node in nodes if _may_finish_in_place(node)
+    }
+    use_counts = Counter(
+        key
+        for candidates in candidates_by_group.values()
+        for key in dict.fromkeys(candidate.key for candidate in candidates)
+    )
+    choice_by_join: dict[bytes, _Candidate] = {}
+    affected_groups = set[bytes]()
+    for digest, candidates in candidates_by_group.items():
+        repeated = [candidate for candidate in candidates if use_counts[candidate.key] > 1]
         if repeated:
-            best = max(repeated, key=lambda one: _input_bytes(one.join.inputs[one.side]))
-            chosen[best.join.digest] = best
-            grouped.add(digest)
-    if not chosen:
+            best = max(repeated, key=lambda candidate: _input_bytes(candidate.join.inputs[candidate.side]))
+            choice_by_join[best.join.digest] = best
+            affected_groups.add(digest)
+    if not choice_by_join:
         return plan
-    made: dict[bytes, Node] = {}
+    rebuilt_nodes: dict[bytes, Node] = {}
     for node in nodes:
-        inputs = [made[one.digest] for one in node.inputs]
-        if (one := chosen.get(node.digest)) is not None:
-            assert one.join.columns is not None
-            inputs[one.side] = Materialized(inputs[one.side], one.join.columns[one.side], one.by)
+        inputs = [rebuilt_nodes[source.digest] for source in node.inputs]
+        if (choice := choice_by_join.get(node.digest)) is not None:
+            assert choice.join.columns is not None
+            inputs[choice.side] = Materialized(inputs[choice.side], choice.join.columns[choice.side], choice.by)
         new = node.reading(tuple(inputs))
-        if isinstance(new, GroupBy) and node.digest in grouped and node.digest in unordered:
+        if isinstance(new, GroupBy) and node.digest in affected_groups and node.digest in unordered:
             new = UnorderedGroupBy(new.input, new.by, new.aggregates, new.columns, new.shown)
-        made[node.digest] = new
-    return made[plan.digest]
+        rebuilt_nodes[node.digest] = new
+    return rebuilt_nodes[plan.digest]
 
 
 def _may_finish_in_place(node: Node) -> bool:
+    """Whether a node is a native aggregation that could skip its shuffle if its input were partitioned by key."""
     if not isinstance(node, GroupBy) or not is_native(node) or has_series(node.aggregates):
         return False
-    return not any(one.definition.is_order_sensitive for one in node.aggregates)
+    return not any(aggregate.definition.is_order_sensitive for aggregate in node.aggregates)
 
 
 def _candidates(group: Node, readers: Counter[bytes]) -> Iterator[_Candidate]:
-    """Yields the join inputs from which keys reach an aggregation unchanged, in rows that nothing else reads."""
+    """Yields the join inputs whose columns reach the aggregation unchanged as keys, through unshared nodes."""
     assert isinstance(group, GroupBy)
     node = group.input
     names = list(group.by)
@@ -94,14 +102,14 @@ def _candidates(group: Node, readers: Counter[bytes]) -> Iterator[_Candidate]:
         if not names or readers[node.digest] > 1:
             return
         if isinstance(node, Select):
-            made = dict(node.columns)
-            sources = [made.get(name, Col(name)) for name in names]
-            names = [one.name for one in sources if isinstance(one, Col)]
+            expressions = dict(node.columns)
+            sources = [expressions.get(name, Col(name)) for name in names]
+            names = [source.name for source in sources if isinstance(source, Col)]
         elif isinstance(node, Join) and node.columns is not None and node.how not in ("right", "outer"):
             left, right = [[column.name for column in columns] for columns in node.columns]
             if node.how == "inner" and not node.held:
-                old = dict(renamed(node, left, right))
-                yield from _candidate(node, 1, [old[name] for name in names if name in old])
+                input_names = dict(renamed(node, left, right))
+                yield from _candidate(node, 1, [input_names[name] for name in names if name in input_names])
             names = [name for name in names if name in left]
             yield from _candidate(node, 0, names)
         elif not isinstance(node, Where):
@@ -110,9 +118,11 @@ def _candidates(group: Node, readers: Counter[bytes]) -> Iterator[_Candidate]:
 
 
 def _candidate(join: Join, side: int, names: list[str]) -> Iterator[_Candidate]:
+    """Yields one side of a join as a candidate, if it is large and can be partitioned by some of ``names``."""
     assert join.columns is not None
     columns = join.columns[side]
-    by = tuple([one.name for one in columns if one.name in names and one.type != "float"])  # 0.0 and -0.0 are one key
+    # 0.0 and -0.0 are one key.
+    by = tuple([column.name for column in columns if column.name in names and column.type != "float"])
     if by and join.whole[side] and can_materialize(columns) and _input_bytes(join.inputs[side]) >= INPUT_BYTES_MIN:
         yield _Candidate(join, side, by)
 

@@ -1,4 +1,4 @@
-"""Lets a copy from CSV to CSV keep numbers as the input spells them, such as ``10.50``, or ``1200`` among floats.
+"""Makes a CSV-to-CSV copy keep the input's spelling of numbers, such as ``10.50``, or ``1200`` among floats.
 
 Such a column is read as text. If a step filters or sorts by it, the scan reads its field a second time, as numbers.
 Declared columns, and numbers with a decimal comma or with separators of thousands, are written in their plain form.
@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 
 
 def with_spellings(rows: Node, *, checks_values: bool, folders: Collection[str] = ()) -> Node:
-    """Returns rows whose unchanged numbers from CSV files are the texts of these files.
+    """Returns a plan in which unmodified numeric CSV columns hold their original text.
 
     Args:
-        checks_values: the job skips malformed rows, so a value that is no number must still be a fault.
-        folders: the columns that name folders of the output, which stay numbers.
+        checks_values: the job skips malformed rows, so a non-numeric value must still be detected.
+        folders: the partition columns of the output, which stay numeric.
     """
     carried = carry_columns(rows, functools.partial(_read, checks_values=checks_values), folders)
-    spelled = {name: column.name for name, column in carried.stored.items() if name not in folders}
-    if not spelled:
+    hidden_names = {name: column.name for name, column in carried.stored.items() if name not in folders}
+    if not hidden_names:
         return rows
     columns: dict[str, Expression] = {column.name: Col(column.name) for column in columns_of(rows) or ()}
     are_checked = any(_checks_numbers(node, checks_values) for node in walk(rows) if isinstance(node, Table))
-    for name, hidden in spelled.items():
+    for name, hidden in hidden_names.items():
         text = Call("strip", (Col(hidden or name),))
         is_null = Call("is_null", (Col(name),)) if hidden and are_checked else Call("equal", (text, Lit("")))
         columns[name] = Call("choose", (is_null, Lit(None), text))
@@ -46,11 +46,15 @@ def with_spellings(rows: Node, *, checks_values: bool, folders: Collection[str] 
 
 
 def _checks_numbers(table: Table, checks_values: bool) -> bool:
-    """Whether the numbers decide which values are null. The user's markers are null there even in quotes or blanks."""
+    """Whether the scan must also parse the numbers, which then determine which values are null.
+
+    Parsing recognizes the user's null markers even if they are quoted or padded with blanks.
+    """
     return checks_values or (isinstance(table.form, Csv) and bool(table.form.nulls))
 
 
-def _read(table: Table, named: Mapping[str, bool], *, checks_values: bool) -> Carried:
+def _read(table: Table, is_inspected: Mapping[str, bool], *, checks_values: bool) -> Carried:
+    """Returns a CSV scan that reads inferred numeric columns as text, and also as numbers where those are needed."""
     form = table.form
     if not isinstance(form, Csv):
         return Carried(table, {})
@@ -58,7 +62,7 @@ def _read(table: Table, named: Mapping[str, bool], *, checks_values: bool) -> Ca
     texts = {}
     for column, separators in zip(table.columns, form.separators_of(names), strict=True):
         if column.type in NUMBERS and column.guessed and not column.in_path and separators == ".":
-            needs_numbers = named.get(column.name) or _checks_numbers(table, checks_values)
+            needs_numbers = is_inspected.get(column.name) or _checks_numbers(table, checks_values)
             name = f"{HIDDEN}spelled {column.name}" if needs_numbers else ""
             texts[column.name] = Column(name, "string", path=(column.name,), optional=column.optional)
     in_place = {name: replace(text, name=name, path=()) for name, text in texts.items() if not text.name}

@@ -1,10 +1,10 @@
 """Expands the joins that must keep the order of an input, but cannot do so by broadcasting their right side.
 
-A shuffle sorts joined rows by key. So the rows of both inputs are numbered before it, and the result is sorted by these
-numbers. Rows without a partner on the side that decides the order come last, as in Polars.
+A shuffle sorts joined rows by key. The rows of both inputs are therefore numbered before the join, and the result is
+sorted by these numbers. Rows with no match on the side that determines the order come last, as in Polars.
 
-Whether the right side fits in memory after all is found at run time (:mod:`mrcore.stages.operators.presorted_joins`).
-Both ways leave the same parts, because output must not depend on memory.
+At run time, the right side may turn out to fit in memory (:mod:`mrcore.stages.operators.presorted_joins`). Both
+strategies write the same parts, because output must not depend on memory.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 _AFTER_ALL_ROWS = Lit(1 << 62)
-_PADDED_SIDES = {"left": (1,), "right": (0,), "outer": (0, 1)}  # whose columns are null in rows without a partner
+_PADDED_SIDES = {"left": (1,), "right": (0,), "outer": (0, 1)}  # the sides whose columns are null in unmatched rows
 
 
 def expand_ordered_joins(plan: Node, *, may_broadcast: bool = True) -> Node:
-    """Returns a plan in which only broadcast joins are cross joins, or have ``maintain_order``.
+    """Returns a plan in which cross joins and ``maintain_order`` joins are expanded, unless they are broadcast.
 
     Args:
-        may_broadcast: if False, those are expanded, too.
+        may_broadcast: if False, broadcast joins are expanded too.
     """
 
     def needs_expansion(node: Node) -> bool:
@@ -53,18 +53,19 @@ def expand_ordered_joins(plan: Node, *, may_broadcast: bool = True) -> Node:
 
 
 def can_broadcast_cross(join: Join) -> bool:
-    """Whether the kernels can pair the rows of both inputs."""
+    """Whether the kernels can run a cross join: all columns of both inputs are known and have native types."""
     return all(has_all_columns(side) and can_materialize(columns_of(side) or ()) for side in join.inputs)
 
 
 def _on_constant_key(join: Join) -> Node:
-    """Returns a cross join as an inner one with a single key, whose rows stay in the order in which they arrive."""
+    """Returns a cross join as an inner join on a constant key, which keeps the rows in arrival order."""
     key = _temporary_name("join key", join)
     left, right = [nodes.SortedRows(nodes.Select(side, ((key, Lit(1)),), keeps=True)) for side in join.inputs]
     return _without(Join(left, right, (key,), (key,), "inner", join.suffix), [key])
 
 
 def _sorted_by_position(join: Join, *, may_broadcast: bool) -> Node:
+    """Returns an order-preserving join as: number the input rows, join in any order, sort by the numbers."""
     sides = [1, 0] if join.maintain_order == "right" else [0, 1]  # in the order of the sort's keys
     if join.how in ("semi", "anti") or (sides[0] == 0 and has_unique_right_keys(join)):
         sides = [0]  # no left row occurs twice
@@ -75,8 +76,8 @@ def _sorted_by_position(join: Join, *, may_broadcast: bool) -> Node:
     numbered = replace(join, left=left, right=right, columns=None, maintain_order="", held=False, is_unordered=True)
     rows: Node = numbered
     if join.how == "cross":
-        is_held = may_broadcast and can_broadcast_cross(numbered)
-        rows = replace(numbered, held=True, is_unordered=False) if is_held else _on_constant_key(numbered)
+        is_broadcast = may_broadcast and can_broadcast_cross(numbered)
+        rows = replace(numbered, held=True, is_unordered=False) if is_broadcast else _on_constant_key(numbered)
     padded = [name for side, name in positions.items() if side in _PADDED_SIDES.get(join.how, ())]
     if padded:
         rows = nodes.Select(rows, tuple([(name, _with_nulls_last(Col(name))) for name in padded]), keeps=True)
@@ -93,12 +94,12 @@ def _temporary_name(name: str, join: Join) -> str:
 
 
 def _without(rows: Node, names: Sequence[str]) -> Node:
-    """Returns rows without some columns, but with the fields inside objects and the keys of JSON outside the schema."""
+    """Returns a plan that drops the named columns, but keeps nested fields and JSON keys outside the schema."""
     schema = schema_of(rows)
     assert schema is not None
-    kept = tuple([column for column in schema.columns if column.name not in names])
+    kept_columns = tuple([column for column in schema.columns if column.name not in names])
     if has_all_columns(rows) and not schema.inner:
-        return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in kept]))
+        return nodes.Select(rows, tuple([(column.name, Col(column.name)) for column in kept_columns]))
     from mrcore.engine.functions.known_columns import WithoutColumns
 
-    return nodes.Apply(rows, "map", WithoutColumns(kept, schema.inner, tuple(names)))
+    return nodes.Apply(rows, "map", WithoutColumns(kept_columns, schema.inner, tuple(names)))

@@ -1,10 +1,11 @@
-"""Gives the columns of Parquet and Arrow output the types that they have where they come from.
+"""Gives the columns of Parquet and Arrow output the exact types that they had in the input.
 
-The lineage of a column tells these types (:mod:`mrcore.plan.schemas`). A computed column has its plain type.
+These types come from each column's lineage (:mod:`mrcore.plan.schemas`). A computed column gets its plain type.
 
-Native code has no lists and no nanoseconds. So where no function and no group stands between the file and the output,
-such a column is read in its stored form (:mod:`mrcore.formats.arrow.stored_arrays`), and goes through the steps as ints
-or bytes. If a step looks at its values, it is read in both forms, and the stored one is a hidden column until the end.
+Native code supports neither lists nor nanoseconds. If no user function or aggregation lies between the scan and the
+output, such a column is therefore read in its stored form (:mod:`mrcore.formats.arrow.stored_arrays`) and passes
+through the steps as ints or bytes. If a step inspects its values, it is read in both forms, and the stored form travels
+in a hidden column.
 """
 
 from __future__ import annotations
@@ -37,50 +38,71 @@ if TYPE_CHECKING:
 
 
 def with_output_types(end: Write, *, is_shared: bool = False) -> Write:
-    """Returns an end whose columns say their types in Arrow.
+    """Returns the sink with an Arrow type assigned to each column.
 
     Args:
-        is_shared: a stream also makes files of text of these rows, so all values must come as text.
+        is_shared: a stream also writes these rows to text files, so all values must arrive as text.
     """
-    if any(column.arrow.startswith(STORED) for column in end.columns) or all(one.arrow == PLAIN for one in end.columns):
+    if any(column.arrow.startswith(STORED) for column in end.columns) or all(
+        column.arrow == PLAIN for column in end.columns
+    ):
         return end
     schema = schema_of(end.input) or NO_COLUMNS
-    typed = [column for column in end.columns if column.arrow != PLAIN]
-    fields = {one.name: schema.field(one.name) if one.name in schema else computed_field(one) for one in typed}
+    typed_columns = [column for column in end.columns if column.arrow != PLAIN]
+    fields = {
+        column.name: schema.field(column.name) if column.name in schema else computed_field(column)
+        for column in typed_columns
+    }
     json_types = _json_types_of(fields.values())
-    columns = [_typed(one, fields[one.name], json_types) if one.name in fields else one for one in end.columns]
+    columns = [
+        _typed(column, fields[column.name], json_types) if column.name in fields else column for column in end.columns
+    ]
     if is_shared:
         lists = {name for name, field in fields.items() if all(origin.list_depth for origin in field.lineage.origins)}
-        texts = {one.name for one in columns if one.type == "json" and one.name not in lists and not is_spelled(one)}
-        return replace(end, columns=tuple([replace(one, arrow="") if one.name in texts else one for one in columns]))
-    seen = [column.name for column in (*end.folders, *end.columns) if column in end.folders or column.arrow == PLAIN]
-    rows = carry_columns(end.input, _read, seen)
+        texts = {
+            column.name
+            for column in columns
+            if column.type == "json" and column.name not in lists and not is_spelled(column)
+        }
+        return replace(
+            end, columns=tuple([replace(column, arrow="") if column.name in texts else column for column in columns])
+        )
+    inspected_names = [
+        column.name for column in (*end.folders, *end.columns) if column in end.folders or column.arrow == PLAIN
+    ]
+    rows = carry_columns(end.input, _read, inspected_names)
     stored = {name: column for name, column in rows.stored.items() if name in fields}
     if not stored or not has_all_columns(end.input):
         return replace(end, columns=tuple(columns))
     names = [column.name for column in (*columns, *end.folders)]
-    hidden = {name: one.name for name, one in stored.items()}
-    taken = Select(rows.node, tuple([(name, Col(hidden.get(name) or name)) for name in names]))
-    columns = [replace(stored[one.name], name=one.name) if one.name in stored else one for one in columns]
-    return replace(end, input=taken, columns=tuple(columns))
+    hidden = {name: column.name for name, column in stored.items()}
+    projection = Select(rows.node, tuple([(name, Col(hidden.get(name) or name)) for name in names]))
+    columns = [
+        replace(stored[column.name], name=column.name) if column.name in stored else column for column in columns
+    ]
+    return replace(end, input=projection, columns=tuple(columns))
 
 
 def _typed(column: Column, field: Field, json_types: JsonTypes) -> Column:
+    """Returns an output column with the Arrow type that its field's logical type and lineage imply."""
     if column.type == "timestamp" and field.logical.zone and not field.logical.is_zone_ignored:
         return replace(column, arrow=name_of(import_pyarrow().timestamp("us", field.logical.zone), column.type))
-    is_of_json = not field.lineage.is_computed and any(map(is_json_value, field.lineage.origins))
-    if is_of_json and column.type != "json":  # an element of a list, of which JSON says no more than its plain type
+    is_from_json = not field.lineage.is_computed and any(map(is_json_value, field.lineage.origins))
+    if is_from_json and column.type != "json":  # a list element, for which JSON gives only a plain type
         return replace(column, arrow="")
     arrow_type = arrow_type_of(field.lineage, json_types)
     if arrow_type is not None and column.type == "json":
         return replace(column, arrow=name_of(arrow_type, ""))
-    if arrow_type is not None and holds(arrow_type, column.type):  # a join may have made floats of ints
+    if arrow_type is not None and holds(arrow_type, column.type):  # a join may have converted ints to floats
         return replace(column, arrow=name_of(arrow_type, column.type))
-    return replace(column, arrow=TEXT if is_of_json else "")
+    return replace(column, arrow=TEXT if is_from_json else "")
 
 
 def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
-    """Reads JSON files for the types of their nested values. Streams have none, because any row may still come."""
+    """Reads JSON files and returns the Arrow types of their nested columns.
+
+    Streams are skipped, because a row of any shape may still arrive.
+    """
     keys: dict[Table, dict[str, None]] = {}
     for field in fields:
         if field.column.type != "json" or field.lineage.is_computed:
@@ -98,23 +120,27 @@ def _json_types_of(fields: Iterable[Field]) -> JsonTypes:
     return {table: find_shapes(inputs[table], tuple(names), table.form.encoding) for table, names in keys.items()}
 
 
-def _read(table: Table, named: Mapping[str, bool]) -> Carried:
-    """Returns a table that reads in their stored form the columns for which native code has no type."""
+def _read(table: Table, is_inspected: Mapping[str, bool]) -> Carried:
+    """Returns a scan that reads the stored form of each column for which native code has no type."""
     stored = {}
-    for column in [one for one in (*table.columns, *table.inner) if not one.path or one.name in named]:
+    for column in [field for field in (*table.columns, *table.inner) if not field.path or field.name in is_inspected]:
         if not isinstance(table.form, Columnar) or column.in_path or (column.type == "json" and not column.arrow):
             continue
-        is_time = column.type == "timestamp" and output_type(column).unit == "ns"
-        if is_time or column.type not in PLAIN_TYPES:
-            is_seen = column.path or named.get(column.name) or not table.is_bounded  # ends of a stream read together
-            name = f"{HIDDEN}stored {column.name}" if is_seen else ""
-            kind = "int" if is_time else "binary"
+        has_nanoseconds = column.type == "timestamp" and output_type(column).unit == "ns"
+        if has_nanoseconds or column.type not in PLAIN_TYPES:
+            # The sinks of a stream share one scan.
+            needs_both_forms = column.path or is_inspected.get(column.name) or not table.is_bounded
+            name = f"{HIDDEN}stored {column.name}" if needs_both_forms else ""
+            kind = "int" if has_nanoseconds else "binary"
             arrow = STORED + name_of(output_type(column), "")
             path = column.path or (column.name,)
             stored[column.name] = Column(name, kind, path=path, arrow=arrow, optional=column.optional)
     if not stored:
         return Carried(table, {})
-    in_place = {name: replace(one, name=name) for name, one in stored.items() if not one.name}
-    columns = (*[in_place.get(one.name, one) for one in table.columns], *[one for one in stored.values() if one.name])
-    inner = tuple([one for one in table.inner if one.path[0] not in in_place])
+    in_place = {name: replace(field, name=name) for name, field in stored.items() if not field.name}
+    columns = (
+        *[in_place.get(field.name, field) for field in table.columns],
+        *[field for field in stored.values() if field.name],
+    )
+    inner = tuple([field for field in table.inner if field.path[0] not in in_place])
     return Carried(replace(table, columns=columns, inner=inner), stored)

@@ -1,11 +1,11 @@
-"""Gives an :class:`~mrcore.plan.nodes.Over` node bytes in place of the values that its kernels cannot compare or add.
+"""Encodes as bytes the values that the kernels of an :class:`~mrcore.plan.nodes.Over` node cannot compare or add.
 
 One column may have several uses, each of which needs an encoding of its own:
 
 ===========  ===============================================================================================
-``key``      of a partition, a sort or a join. Equal values have equal bytes, which sort as the values do.
-``ordered``  of an extreme. The bytes sort as the values do, and can be decoded.
-``wide``     of a sum of wide numbers.
+``key``      A partition, sort or join key. Equal values have equal bytes, which sort as the values do.
+``ordered``  The input of a minimum or maximum. The bytes sort as the values do, and can be decoded.
+``wide``     The input of a sum of wide numbers.
 ===========  ===============================================================================================
 """
 
@@ -29,11 +29,11 @@ if TYPE_CHECKING:
     from mrcore.engine.analytic.steps import AnalyticStep, WindowFunction
     from mrcore.plan.nodes import Node
 
-    Rename = Callable[[int, str, str], str]  # of an input's number, a column and its use
+    Rename = Callable[[int, str, str], str]  # (input index, column name, use) -> new column name
 
 
 class Operand(NamedTuple):
-    """A new column, which has the values of another in the encoding for a use."""
+    """A new column ``name`` that holds the values of column ``source``, encoded for ``use``."""
 
     name: str
     source: str
@@ -43,10 +43,11 @@ class Operand(NamedTuple):
 def with_encoded_operands(
     step: AnalyticStep, names: Sequence[Collection[str]], encoded: Sequence[Collection[str]]
 ) -> tuple[AnalyticStep, list[list[Operand]]]:
-    """Returns a step that has a new column for each use of some columns, and these for each input.
+    """Returns the step rewritten to read encoded copies of columns, and the copies that each input must provide.
 
     Args:
-        names, encoded: for each input all its columns, and those that need an encoding.
+        names: all column names of each input.
+        encoded: the columns of each input that need an encoding.
     """
     operands: list[dict[Operand, None]] = [{} for _ in names]
 
@@ -61,6 +62,7 @@ def with_encoded_operands(
 
 
 def _renamed(step: AnalyticStep, rename: Rename) -> AnalyticStep:
+    """Returns the step with ``rename`` applied to its keys and to the operands of its functions."""
     partition_by = tuple([rename(0, name, "key") for name in step.partition_by])
     if isinstance(step, Over):
         functions = tuple([_renamed_function(function, rename) for function in step.functions])
@@ -70,6 +72,7 @@ def _renamed(step: AnalyticStep, rename: Rename) -> AnalyticStep:
 
 
 def _renamed_function(function: WindowFunction, rename: Rename) -> WindowFunction:
+    """Returns a window function with ``rename`` applied to its sort keys and any argument that needs encoding."""
     order = tuple([replace(key, column=rename(0, key.column, "key")) for key in function.order])
     argument = function.argument
     if function.function.startswith("rank"):
@@ -82,15 +85,15 @@ def _renamed_function(function: WindowFunction, rename: Rename) -> WindowFunctio
 
 
 def result_sources(step: AnalyticStep) -> list[dict[str, str]]:
-    """Returns for each input the columns of the output that have its values, with their names in the input."""
-    kept = {name: name for name in step.kept}
+    """Returns ``{output name: input name}`` for each input, for the output columns that hold that input's values."""
+    kept_names = {name: name for name in step.kept}
     if isinstance(step, Over):
-        return [kept | {function.name: function.argument for function in step.functions if function.keeps_type}]
-    return [kept, dict(step.taken)]
+        return [kept_names | {function.name: function.argument for function in step.functions if function.keeps_type}]
+    return [kept_names, dict(step.taken)]
 
 
 def with_native_columns(node: nodes.Over) -> Node:
-    """Returns the same rows, of which the kernels get bytes in place of the values that only Python has."""
+    """Returns the node with columns of Python objects encoded as bytes on input and decoded on output."""
     names = [[column.name for column in columns] for columns in node.columns]
     objects = [
         {column.name: column.type for column in columns if not can_materialize([Column(column.name, column.type)])}
