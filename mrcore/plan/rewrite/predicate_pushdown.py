@@ -1,15 +1,16 @@
 """Predicate pushdown: moves each filter as close to the scans as the result allows.
 
-The plan is walked from its end to its scans with a list of pending predicates, which are the conjuncts of the filters
-that were met. Each operator offers *routes* to its inputs. A predicate takes every route that can express it, and stays
-above the operator unless one of them is exact. Where a route can express only some terms of an OR, it takes the weaker
-predicate that follows from these. Limits, row numbers, caches, event time and Python functions have no routes.
+The plan is traversed from the sink to the scans with a list of pending predicates: the conjuncts of the filters passed
+so far. Each operator offers *routes* to its inputs. A predicate takes every route that can express it, and also stays
+above the operator unless one of those routes is exact. If a route can express only some terms of an OR, the weaker
+predicate implied by those terms is pushed instead. Limits, row numbers, caches, event time and Python functions have no
+routes.
 
-A step below which a filter moves gets fewer rows, and no longer fails on the others. The reverse must not happen: a
-predicate must not meet a row on which it fails, and from which a join or an earlier filter has kept it. So only a pure
-predicate (:mod:`mrcore.plan.rewrite.purity`) moves freely; see :class:`_Effect` for the others.
+When a filter moves below a step, that step gets fewer rows and no longer fails on the removed ones. The reverse must
+not happen: a predicate must never fail on a row that a join or an earlier filter would have removed first. Only a pure
+predicate (:mod:`mrcore.plan.rewrite.purity`) therefore moves freely; see :class:`_Effect` for the others.
 
-Each step handles a bounded number of predicates, and substitution makes none of them large, so planning time is linear.
+Each step handles a bounded number of predicates, and substitution never makes one large, so planning time is linear.
 """
 
 from __future__ import annotations
@@ -44,11 +45,11 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Node
 
-PENDING_MAX = 32  # predicates that move together; of more, those of the last filters stay behind
-SUBSTITUTED_CALLS_MAX = 32  # of a predicate into which computed columns are substituted, which may double it each time
-DERIVED_CALLS_MAX = 1024  # of a predicate from which a weaker one is derived
-DISJUNCTION_CALLS_MAX = 64  # of all readers' predicates together, which double with each level of shared nodes
-INFERENCE_STEPS_MAX = 16  # below a join that are searched for filters on its keys
+PENDING_MAX = 32  # predicates that move together; beyond this, those from the latest filters stop
+SUBSTITUTED_CALLS_MAX = 32  # calls in a predicate after inlining computed columns, which may double it each time
+DERIVED_CALLS_MAX = 1024  # no weaker predicate is derived from a predicate with more calls
+DISJUNCTION_CALLS_MAX = 64  # calls in all consumers' predicates together, which double with each level of shared nodes
+INFERENCE_STEPS_MAX = 16  # steps below a join that are searched for filters on its keys
 
 _Reader = tuple[bytes, int]  # the digest of a node, and the index of one of its inputs
 
@@ -57,28 +58,28 @@ _KEEP_RIGHT_ROWS = ("inner", "right", "cross")
 
 
 def push_predicates(plan: Node, *, skips_bad: bool = False) -> Node:
-    """Returns a bounded plan with each predicate as low as it can be, and with those that follow from them.
+    """Returns a bounded plan with each predicate pushed as far down as possible, and implied predicates added.
 
     Args:
-        skips_bad: the job leaves out the rows on which a step fails.
+        skips_bad: the job skips the rows on which a step fails.
     """
     return _Pushdown(plan, skips_bad=skips_bad).run()
 
 
 class _Effect(enum.Enum):
-    """What a predicate may do besides giving its value. With an effect, it takes exact routes and passes no filter."""
+    """The side effect of a predicate. One with an effect takes only exact routes and never overtakes a filter."""
 
     NONE = enum.auto()
-    COUNTS = enum.auto()  # the values that it cannot convert
-    FAILS = enum.auto()  # so it takes only routes on which it meets the same values as before
+    COUNTS = enum.auto()  # it counts the values that it cannot convert
+    FAILS = enum.auto()  # it may raise, so it takes only routes on which it sees the same values as before
 
 
 class _Predicate(NamedTuple):
-    """A conjunct on its way down.
+    """A conjunct that is being pushed down.
 
     Attributes:
-        term: in terms of the columns at its present place.
-        origin: the filter that it comes from, if any. Terms of one origin form one filter again.
+        term: the condition, expressed in the columns at its current position.
+        origin: the filter that it came from, if any. Terms with the same origin are recombined into one filter.
     """
 
     term: Expression
@@ -87,10 +88,10 @@ class _Predicate(NamedTuple):
 
 
 class _Route(NamedTuple):
-    """A way for predicates on the output of an operator to one of its inputs.
+    """A way to push predicates from the output of an operator to one of its inputs.
 
     Attributes:
-        input_index: which input.
+        input_index: the index of that input.
         source_of: returns an output column as an expression on that input; None if the route cannot express it.
         is_exact: filtering the input gives the same rows as filtering the output. Otherwise it only saves work.
         accepts: tests a predicate after it has been expressed on the input.
@@ -122,43 +123,47 @@ class _Route(NamedTuple):
 
 
 class _PrivateWhere(nodes.Where, frozen=True, eq=False, kw_only=True):
-    """The filter of one reader of shared rows, which stays apart from an equal one of another reader.
+    """A filter for one consumer of a shared node, which is not merged with an equal filter of another consumer.
 
-    As one node they would be a stage of their own, which reads the columns of both and stores its rows.
+    A merged filter would become a stage of its own, which reads the columns of both consumers and stores its rows.
     """
 
     reader: _Reader
 
 
 class _Pushdown:
-    """The walk over the plan."""
+    """Pushes down the predicates of one plan."""
 
     def __init__(self, plan: Node, *, skips_bad: bool) -> None:
         self._nodes = nodes.walk(plan)
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
         self._prover = PurityProver()
         self._skips_bad = skips_bad
-        self._on_partitions: dict[bytes, list[_Predicate]] = {}  # by the label of the markers
+        self._on_partitions: dict[bytes, list[_Predicate]] = {}  # predicates on partition keys, by marker label
         self._below_samples = nodes_below_samples(self._nodes)
-        # A limit may end the job before a filter meets a faulty row. And below an aggregation, skip_bad would count
-        # each row of a faulty group.
+        # Predicates that may fail must not move in two cases. A limit may end the job before the filter reaches a bad
+        # row. And below an aggregation, skip_bad would count every row of a bad group.
         self._moves_failing = not skips_bad and not any(map(_may_stop_early, self._nodes))
 
     def run(self) -> Node:
-        """Returns the new plan."""
+        """Returns the rewritten plan.
+
+        The first pass, from the sink down, decides where each predicate stops. The second pass rebuilds the plan with
+        filters at those positions.
+        """
         arriving: dict[Node, list[list[_Predicate]]] = defaultdict(list)  # from each reader of a node
         stopped_above: dict[Node, list[_Predicate]] = {}
         pushed_below: dict[Node, list[list[_Predicate]]] = {}  # to each input of a node
-        dissolved: set[Node] = set()  # filters whose terms have joined the pending predicates
+        removed_filters: set[Node] = set()  # filters whose terms have joined the pending predicates
         for node in reversed(self._nodes):
             is_private = self._reader_counts[node] == 1
             pending = arriving[node][0] if is_private else []
             pending = [*pending, *self._derived_for(node, arriving.pop(node, []))]
-            if isinstance(node, nodes.Where) and (own := self._predicates_of(node)) is not None:
-                dissolved.add(node)
-                room = max(0, PENDING_MAX - len(own))
-                pushed_below[node] = [own + pending[:room]]
-                stopped = pending[room:]
+            if isinstance(node, nodes.Where) and (conjunct_list := self._predicates_of(node)) is not None:
+                removed_filters.add(node)
+                capacity = max(0, PENDING_MAX - len(conjunct_list))
+                pushed_below[node] = [conjunct_list + pending[:capacity]]
+                stopped = pending[capacity:]
             else:
                 pushed_below[node], stopped = self._distribute(node, pending)
             stopped_above[node] = stopped if is_private else []  # each reader of a shared node has its own filter
@@ -173,12 +178,12 @@ class _Pushdown:
                     # A join stores its input anyway, so it may as well share an equal filter.
                     reader = None if isinstance(node, nodes.Join) else (node.digest, index)
                     inputs[index] = _filtered(inputs[index], pushed_below[node][index], reader)
-            is_removed = node in dissolved or isinstance(node, PartitionsBegin | PartitionsEnd)
+            is_removed = node in removed_filters or isinstance(node, PartitionsBegin | PartitionsEnd)
             rebuilt[node] = _filtered(inputs[0] if is_removed else node.reading(tuple(inputs)), stopped_above[node])
         return rebuilt[self._nodes[-1]]
 
     def _predicates_of(self, where: nodes.Where) -> list[_Predicate] | None:
-        """Returns the conjuncts of a filter; None if it must stay, and so stops all predicates above it."""
+        """Returns the conjuncts of a filter, or None if it cannot move and so blocks all predicates above it."""
         # A sample of a union draws from each branch by position, but a sample of a filtered union draws by content.
         if schema_of(where) is None or (where in self._below_samples and isinstance(where.input, nodes.Union)):
             return None
@@ -195,10 +200,14 @@ class _Pushdown:
         return _Effect.FAILS if may_fail(term) or not is_native(term) else _Effect.COUNTS
 
     def _derived_for(self, node: Node, from_readers: Sequence[list[_Predicate]]) -> list[_Predicate]:
-        """Returns further predicates that the rows of a node must meet to be of use to any reader."""
+        """Returns extra predicates that every row needed by any consumer of the node satisfies.
+
+        For a shared node, this is the OR of its consumers' pure predicates.
+        """
         if isinstance(node, PartitionsBegin):
             return self._on_partitions.get(node.label, [])
-        # A shared filter is a scan for all readers, which would skip the rows that are bad in the columns of any.
+        # With skip_bad, a shared filter would become one scan for all consumers, which would skip rows that are bad in
+        # any consumer's columns.
         if len(from_readers) < 2 or self._skips_bad:
             return []
         terms = [
@@ -230,7 +239,7 @@ class _Pushdown:
         return pushed, stopped
 
     def _may_move(self, predicate: _Predicate, stopped: Sequence[_Predicate]) -> bool:
-        """Whether a predicate may leave earlier ones behind, any of which may be its guard."""
+        """Whether a predicate may overtake the ``stopped`` predicates, any of which may be guarding it."""
         if predicate.effect is _Effect.NONE:
             return True
         if predicate.effect is _Effect.FAILS and not self._moves_failing:
@@ -238,6 +247,7 @@ class _Pushdown:
         return all(earlier.origin == predicate.origin for earlier in stopped)
 
     def _routes(self, node: Node) -> list[_Route]:
+        """Returns the routes by which predicates can pass through a node. An empty list blocks them."""
         match node:
             case nodes.Select():
                 return [self._projection_route(node)]
@@ -264,32 +274,36 @@ class _Pushdown:
         return []
 
     def _projection_route(self, select: nodes.Select) -> _Route:
-        """Returns a route on which a predicate computes the columns that it reads once more, so they must be pure."""
-        computed = dict(select.columns)
+        """Returns the route through a projection. It inlines computed columns, and so accepts only pure ones."""
+        expressions = dict(select.columns)
 
         def source_of(name: str) -> Expression | None:
-            value = computed.get(name, Col(name))
-            return value if name not in computed or self._prover.is_pure(value, select.input) else None
+            value = expressions.get(name, Col(name))
+            return value if name not in expressions or self._prover.is_pure(value, select.input) else None
 
         return _Route(0, source_of)
 
     def _window_routes(self, node: nodes.Over) -> list[_Route]:
+        """Returns the routes through a window step or its single join."""
         from mrcore.engine.analytic.steps import SingleJoin
 
         step = node.step
         rows = node.inputs[0]
-        on_keys = _key_route(rows, [name for name in step.partition_by if name in step.kept])
+        key_route = _key_route(rows, [name for name in step.partition_by if name in step.kept])
         if not isinstance(step, SingleJoin):
-            return [on_keys]
+            return [key_route]
         right = node.inputs[1]
         pairs = zip(step.partition_by, step.right_by, strict=True)
-        right_keys = {own: Col(other) for own, other in pairs if own in step.kept}
-        compares = _key_route(right, step.right_by).accepts
-        across = _Route(1, right_keys.get, False, lambda term: compares(term) and self._prover.is_pure(term, right))
-        # Groups are made of the same rows, so a filter on the left side alone would only make a copy of these.
-        return [on_keys if step.asof is None else _Route(0, _columns_among(rows, step.kept).get), across]
+        right_keys = {left_key: Col(right_key) for left_key, right_key in pairs if left_key in step.kept}
+        accepts_on_keys = _key_route(right, step.right_by).accepts
+        right_route = _Route(
+            1, right_keys.get, False, lambda term: accepts_on_keys(term) and self._prover.is_pure(term, right)
+        )
+        # The right side aggregates the same rows, so filtering only the left side would just create a copy of them.
+        return [key_route if step.asof is None else _Route(0, _columns_among(rows, step.kept).get), right_route]
 
     def _join_routes(self, join: nodes.Join) -> list[_Route]:
+        """Returns the routes to both inputs of a join. Routes to a null-padded side are never exact."""
         left_columns = _columns_among(join.left)
         right_columns = _right_columns(join)
         right_keys = _partner_keys(join, 0)
@@ -307,17 +321,23 @@ class _Pushdown:
         return [*routes, _Route(1, right_columns.get, False, _rejects_nulls), self._across(join, 1, right_keys)]
 
     def _across(self, join: nodes.Join, side: int, sources: dict[str, Col]) -> _Route:
-        """Returns a route to a side whose keys equal those that a predicate tests, but have other bounds and zeros."""
+        """Returns an inexact route that applies a predicate on join keys to the matching keys of input ``side``.
+
+        That input may have a different value range, or zeros of a different sign, so the predicate is checked again.
+        """
         rows = join.inputs[side]
-        on_keys = _key_route(rows, (join.left_on, join.right_on)[side])
+        key_route = _key_route(rows, (join.left_on, join.right_on)[side])
 
         def accepts(term: Expression) -> bool:
-            return on_keys.accepts(term) and self._effect_of(term, rows) is not _Effect.FAILS
+            return key_route.accepts(term) and self._effect_of(term, rows) is not _Effect.FAILS
 
         return _Route(side, sources.get, False, accepts)
 
     def _inferred_across(self, join: nodes.Join) -> Iterator[tuple[int, Expression]]:
-        """Yields the index of a side whose unmatched rows are dropped, and a filter on the other side's keys."""
+        """Yields ``(side, predicate)`` for each filter on one input's join keys that also applies to input ``side``.
+
+        Only sides whose unmatched rows are dropped qualify.
+        """
         from mrcore.plan.joins import SPARED
 
         for side, role in enumerate(("left", "right")):
@@ -342,10 +362,10 @@ class _Pushdown:
 
 
 def _filtered(rows: Node, predicates: list[_Predicate], reader: _Reader | None = None) -> Node:
-    """Returns rows behind a filter for each run of predicates with one origin.
+    """Returns ``rows`` with one filter for each run of predicates that have the same origin.
 
     Args:
-        reader: whose filters these are, if the rows are shared.
+        reader: the consumer that owns these filters, if ``rows`` is shared.
     """
     distinct: dict[str, _Predicate] = {}
     for predicate in predicates:
@@ -353,7 +373,8 @@ def _filtered(rows: Node, predicates: list[_Predicate], reader: _Reader | None =
             distinct.setdefault(repr(predicate.term), predicate)
     predicates = list(distinct.values())
     if any(may_fail(predicate.term) for predicate in predicates):
-        # A scan has no proof of purity, and skips row groups only by the comparisons that precede all arithmetic.
+        # Put pure comparisons first: a scan has no purity proof, and skips row groups only by the comparisons that
+        # precede all arithmetic.
         predicates.sort(key=lambda predicate: not _is_pure_comparison(predicate))
     for origin, run in itertools.groupby(predicates, lambda predicate: predicate.origin):
         terms = [predicate.term for predicate in run]
@@ -392,24 +413,28 @@ def _may_stop_early(node: Node) -> bool:
 
 
 def _may_filter_below(groups: nodes.GroupBy) -> bool:
-    """A scalar aggregate has its row whatever is filtered out, and no step may part sessions from their groups."""
+    """Whether filters may move below an aggregation.
+
+    A scalar aggregate outputs its row whatever is filtered out, and session assignment must stay directly below its
+    aggregation.
+    """
     return bool(groups.by) and not isinstance(groups.input, nodes.InSessions)
 
 
 def _key_route(rows: Node, keys: Iterable[str]) -> _Route:
-    """Returns the route for predicates that have one value for all rows with equal keys."""
+    """Returns a route for predicates on ``keys`` that give the same result for all rows with equal keys."""
     columns = _columns_among(rows, keys)
     floats = columns.keys() - _columns_among(rows, keys, with_floats=False).keys()
     return _Route(0, columns.get, accepts=lambda term: only_compares(term, floats))
 
 
 def _columns_among(rows: Node, names: Iterable[str] | None = None, *, with_floats: bool = True) -> dict[str, Col]:
-    """Returns the columns of rows by name, or those among some names. Fields inside of objects are none."""
-    wanted = None if names is None else set(names)
+    """Returns references to the top-level columns of ``rows`` by name, optionally restricted to ``names``."""
+    wanted_names = None if names is None else set(names)
     return {
         column.name: Col(column.name)
         for column in columns_of(rows) or ()
-        if (wanted is None or column.name in wanted) and (with_floats or column.type != "float")
+        if (wanted_names is None or column.name in wanted_names) and (with_floats or column.type != "float")
     }
 
 
@@ -423,15 +448,15 @@ def _right_columns(join: nodes.Join) -> dict[str, Col]:
 
 
 def _partner_keys(join: nodes.Join, side: int) -> dict[str, Col]:
-    """Returns the key of the other side for each key of one side that has the same type."""
+    """Returns, for each join key of input ``side``, the other input's matching key if it has the same type."""
     if join.how not in _KEEP_LEFT_ROWS and len(set(join.left_on)) < len(join.left_on):
         return {}  # an unmatched right row has several values for one key column
     keys = (join.left_on, join.right_on)
     types = [{column.name: column.type for column in columns_of(rows) or ()} for rows in join.inputs]
     return {
-        own: Col(other)
-        for own, other in zip(keys[side], keys[1 - side], strict=True)
-        if own in types[side] and types[side][own] == types[1 - side].get(other)
+        key: Col(other_key)
+        for key, other_key in zip(keys[side], keys[1 - side], strict=True)
+        if key in types[side] and types[side][key] == types[1 - side].get(other_key)
     }
 
 

@@ -1,11 +1,12 @@
 """Projection pushdown: keeps columns that no result needs out of scans, shuffles and the files between stages.
 
-The plan is walked from its end to its scans with the set of required columns. Expressions, aggregates and sorts whose
-results are not required are removed, and with them the errors that they would raise. Where rows are about to be
-shuffled or stored, a projection to the set is inserted. A scan then reads what the steps up to its first projection
-name. Python functions, caches and checkpoints require all columns.
+The plan is traversed from the sink to the scans with the set of required columns. Expressions, aggregates and sorts
+whose results are not required are removed, along with any errors that they would raise. Where rows are about to be
+shuffled or stored, a projection onto the required columns is inserted. A scan then reads only the columns used by the
+steps up to its first projection. Python functions, caches and checkpoints require all columns.
 
-A job that skips bad rows would get these back; :mod:`mrcore.plan.rewrite.checked_columns` has the rule for such a job.
+In a job that skips bad rows, removing errors would bring those rows back. :mod:`mrcore.plan.rewrite.checked_columns`
+has the rule for such jobs.
 """
 
 from __future__ import annotations
@@ -30,9 +31,9 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 Required = set[str] | None
-"""The names of the columns that are read of some rows; None: all, including keys of JSON outside the schema."""
+"""The names of the columns needed from a node. None means all, including JSON keys outside the schema."""
 Projection = list[str] | None
-"""The columns to select, in order, and then the required fields inside them; None: the rows stay as they are."""
+"""The columns to select, in order, followed by their required nested fields. None means no projection."""
 
 _ROW_STEPS = nodes.Where | nodes.Select | nodes.Explode
 _SHUFFLES = nodes.Join | nodes.Order | nodes.Best | nodes.InSessions | nodes.Over
@@ -40,14 +41,15 @@ _STORES = nodes.Union | nodes.Limit | nodes.Slice | nodes.RowIndex
 
 
 class ProjectionPushdown:
-    """Removes the columns that no result depends on from a bounded plan, whose nodes do not state their columns."""
+    """Removes the columns that no result depends on from a bounded plan. Must run before ``state_columns()``."""
 
     def __init__(self, plan: Node) -> None:
         self._nodes = nodes.walk(plan)
         self._reader_counts = Counter(source for node in self._nodes for source in node.inputs)
         self._hidden_orders = ordering.nodes_with_hidden_order(self._nodes)
         self._below_samples = nodes_below_samples(self._nodes)
-        # A sample of two sorts is drawn by content if the second one has ties, and its columns decide that.
+        # After two sorts, a sample is drawn by content if the second sort has ties, which depends on its columns.
+        # Pruning could therefore change the sample.
         has_two_sorts = sum(isinstance(node, nodes.Order) for node in self._below_samples) > 1
         self._unpruned = self._below_samples if has_two_sorts else set()
         self._wanted_whole = _nodes_wanted_whole(self._nodes)
@@ -55,15 +57,19 @@ class ProjectionPushdown:
         self._shows_stages = any(map(_shows_stages, self._nodes))
 
     def run(self) -> Node:
-        """Returns the new plan."""
-        required: dict[Node, Required] = {self._nodes[-1]: None}  # by all readers of a node together
+        """Returns the rewritten plan.
+
+        The first pass, from the sink down, finds the required columns and prunes each node. The second pass rebuilds
+        the plan and inserts the projections.
+        """
+        required: dict[Node, Required] = {self._nodes[-1]: None}  # the union over all consumers of a node
         pruned: dict[Node, Node] = {}
-        projections: dict[Node, list[Projection]] = {}  # of each input of a node that stores or shuffles its rows
+        projections: dict[Node, list[Projection]] = {}  # one per input, for nodes that store or shuffle rows
         shared_projections: dict[Node, Projection] = {}
         for node in reversed(self._nodes):
-            if node not in required:  # its readers are removed
+            if node not in required:  # all its consumers were removed
                 continue
-            # The walk owns this set and hands it down, so that a step costs nothing for the columns that pass it.
+            # The set is passed down without copying, so columns that only pass through a step cost nothing.
             names = required.pop(node)
             if schema_of(node) is None:
                 names = None
@@ -74,20 +80,20 @@ class ProjectionPushdown:
             if names is not None and node not in self._unpruned:
                 step = self._pruned(node, _with_outer_columns(node, names))
             pruned[node] = step
-            of_inputs = self._required_of_inputs(step, names)
+            input_requirements = self._required_of_inputs(step, names)
             if self._projects_inputs(step):
                 project = _projection_with_fields if self._keeps_fields(step) else _projection
-                projections[node] = list(map(project, step.inputs, of_inputs))
-            for source, of_input in zip(step.inputs, of_inputs, strict=True):
+                projections[node] = list(map(project, step.inputs, input_requirements))
+            for source, input_names in zip(step.inputs, input_requirements, strict=True):
                 if source in required:
-                    of_others = required[source]
-                    of_input = None if of_others is None or of_input is None else of_others | of_input
-                required[source] = of_input
+                    other_names = required[source]
+                    input_names = None if other_names is None or input_names is None else other_names | input_names
+                required[source] = input_names
 
         rebuilt: dict[Node, Node] = {}
         for node, step in reversed(pruned.items()):
             inputs = [rebuilt[source] for source in step.inputs]
-            # Native code numbers only rows without them.
+            # Native code can number rows only if they have no extra JSON keys.
             drops_other_keys = isinstance(step, nodes.RowIndex) or bool(getattr(step, "maintain_order", ""))
             for index, projection in enumerate(projections.get(node, ())):
                 inputs[index] = self._projected(inputs[index], projection, drops_other_keys=drops_other_keys)
@@ -97,7 +103,7 @@ class ProjectionPushdown:
         return rebuilt[self._nodes[-1]]
 
     def _projects_inputs(self, node: Node) -> bool:
-        """Whether an operator gets only the required columns."""
+        """Whether a projection onto the required columns is inserted before an operator."""
         return isinstance(node, _SHUFFLES | _STORES) or _columns_consumed(node) is not None
 
     def _keeps_fields(self, node: Node) -> bool:
@@ -105,11 +111,11 @@ class ProjectionPushdown:
         return isinstance(node, nodes.Join | nodes.Order | nodes.Best | nodes.Limit | nodes.Slice | nodes.RowIndex)
 
     def _is_stored_for_readers(self, node: Node) -> bool:
-        """Whether a projection is inserted above a node, for all its readers."""
+        """Whether a node is a shared row step, whose output gets one projection for all its consumers."""
         return isinstance(node, _ROW_STEPS) and self._reader_counts[node] > 1
 
     def _pruned(self, node: Node, names: set[str]) -> Node:
-        """Returns an operator that computes no more than it must to give some columns."""
+        """Returns the operator reduced to the work that is needed to output the columns ``names``."""
         if self._is_unused(node, names):
             projection = _projection(node, names) if isinstance(node, nodes.Over) else None
             return selected(node.inputs[0], projection) if projection else nodes.Select(node.inputs[0], (), keeps=True)
@@ -127,27 +133,31 @@ class ProjectionPushdown:
             if node.aggregates and not aggregates:  # windows need an aggregate, and this one reads no column
                 aggregates = [RowAggregate(node.aggregates[0].name, "count")]
             return replace(node, aggregates=tuple(aggregates))
-        # This step reads whole rows, to tell the user of a key that is missing from the result.
+        # This step reads whole rows only to report an extra JSON key that is missing from the result.
         if only_drops_other_keys(node) and node not in self._wanted_whole and node not in self._below_samples:
             return selected(node.inputs[0], _projection(node, names or _any_column(node)) or column_names(node))
         return node
 
     def _is_unused(self, node: Node, names: set[str]) -> bool:
-        """Whether an operator only gives its input an order or further columns, of which no result needs any."""
+        """Whether an operator only sorts its input or adds columns, and no result needs that order or those columns."""
         if isinstance(node, nodes.Order):
             return node.digest in self._hidden_orders
         if not isinstance(node, nodes.Over | nodes.RowIndex) or self._shows_stages or node in self._below_samples:
             return False
         is_asof_join = isinstance(node, nodes.Over) and getattr(node.step, "asof", None) is not None
-        if is_asof_join and node.inputs[1] not in self._without_effects:  # that side would go with the join
+        # Removing the join would also remove that input's side effects.
+        if is_asof_join and node.inputs[1] not in self._without_effects:
             return False
-        kept = node.step.kept if isinstance(node, nodes.Over) else column_names(node.input)
-        # Behind a shuffle it also brings the rows into their logical order, which the ties of a later sort show.
+        input_names = node.step.kept if isinstance(node, nodes.Over) else column_names(node.input)
+        # After a shuffle, the operator also restores the logical order, which affects the ties of a later sort.
         keeps_order = node.digest in self._hidden_orders or ordering.arrives_in_order(node.inputs[0])
-        return keeps_order and names.issubset(kept)
+        return keeps_order and names.issubset(input_names)
 
     def _required_of_inputs(self, node: Node, names: Required) -> list[Required]:
-        """Returns the columns that an operator needs of each input to give some. May change and return that set."""
+        """Returns the columns that an operator needs from each input to output ``names``.
+
+        May modify ``names`` in place and return it.
+        """
         if isinstance(node, nodes.GroupBy):
             return [set(columns_used(node.by, node.aggregates))]
         if isinstance(node, nodes.Join):
@@ -155,8 +165,8 @@ class ProjectionPushdown:
         if isinstance(node, nodes.Over):
             from mrcore.plan.analytic import columns_required
 
-            of_inputs = zip(node.inputs, columns_required(node.step), strict=True)
-            return [required or _any_column(rows) for rows, required in of_inputs]
+            input_requirements = zip(node.inputs, columns_required(node.step), strict=True)
+            return [required or _any_column(rows) for rows, required in input_requirements]
         if self._projects_inputs(node) and (consumed := _columns_consumed(node)) is not None:
             return [consumed]
         if isinstance(node, nodes.Select) and not node.keeps:
@@ -193,16 +203,16 @@ class ProjectionPushdown:
         return [names if names or isinstance(node, _ROW_STEPS) else _any_column(node.inputs[0])]
 
     def _reads_no_column(self, node: Node) -> bool:
-        """Whether an operator passes rows on, and chooses them without a look at their values."""
+        """Whether an operator passes rows through, selecting them without inspecting their values."""
         if isinstance(node, nodes.Sample):
             return not self._unpruned and draws_from_tables(node)
         return isinstance(node, nodes.Limit | nodes.Slice | nodes.SortedRows)
 
     def _projected(self, rows: Node, projection: Projection, *, drops_other_keys: bool = False) -> Node:
-        """Returns rows with only some columns.
+        """Returns ``rows`` with the projection applied, unless it would change nothing.
 
         Args:
-            drops_other_keys: keys of JSON outside the schema are left out even if all columns are required.
+            drops_other_keys: drop JSON keys outside the schema even if all columns are required.
         """
         if projection is None:
             return rows
@@ -216,7 +226,7 @@ class ProjectionPushdown:
 
 
 def _nodes_without_effects(plan_nodes: Sequence[Node]) -> set[Node]:
-    """Returns the nodes that only give rows, with no function of the user's, cache or checkpoint at or below them."""
+    """Returns the nodes that are free of side effects: no user function, cache or checkpoint at or below them."""
     without_effects: set[Node] = set()
     for node in plan_nodes:
         is_plain = isinstance(node, nodes.Table | nodes.GroupBy | _ROW_STEPS | _SHUFFLES | _STORES)
@@ -226,25 +236,26 @@ def _nodes_without_effects(plan_nodes: Sequence[Node]) -> set[Node]:
 
 
 def _nodes_wanted_whole(plan_nodes: Sequence[Node]) -> set[Node]:
-    """Returns the nodes of which a further column would reach a result or a function."""
-    wanted = {plan_nodes[-1]}
+    """Returns the nodes whose whole rows, including any extra column, would reach a result or a user function."""
+    whole_nodes = {plan_nodes[-1]}
     for node in reversed(plan_nodes):
         if isinstance(node, nodes.GroupBy) or _columns_consumed(node) is not None:
             continue
         is_function = isinstance(node, nodes.Apply | nodes.RowBatches) and not only_drops_other_keys(node)
-        if is_function or (node in wanted and not _chooses_columns(node)):
-            wanted.update(node.inputs)
-    return wanted
+        if is_function or (node in whole_nodes and not _chooses_columns(node)):
+            whole_nodes.update(node.inputs)
+    return whole_nodes
 
 
 def _chooses_columns(node: Node) -> bool:
+    """Whether a node is a projection in which the user explicitly selects fewer columns than its input has."""
     if not isinstance(node, nodes.Select) or node.keeps or isinstance(node, nodes.SelectRemaining):
         return False
     return len(node.columns) < len(columns_of(node.input) or ())
 
 
 def _with_outer_columns(rows: Node, names: set[str]) -> set[str]:
-    """Returns names, and for each field inside an object also the column of that object."""
+    """Returns ``names`` plus the top-level column of each nested field among them."""
     outer = [field.path[0] for field in _inner_fields(rows) if field.name in names]
     return names.union(outer) if outer else names
 
@@ -254,17 +265,18 @@ def _inner_fields(rows: Node) -> tuple[Column, ...]:
 
 
 def _shows_stages(node: Node) -> bool:
-    """Whether a node can tell that a stage below it is missing: by the number of parts, or by the times of files."""
+    """Whether removing a stage below this node could change its result, through part counts or per-file times."""
     return isinstance(node, nodes.Clocked) or (isinstance(node, nodes.Write) and node.partitions is not None)
 
 
 def _follows_join(step: nodes.InWindows | nodes.Clocked) -> bool:
-    """Whether a step on event time gets its rows from a join. Other such steps are given to the scan."""
+    """Whether an event-time step reads the output of a join. Otherwise it is fused into the scan."""
     below = before_steps(step.input)
     return _follows_join(below) if isinstance(below, nodes.Clocked) else isinstance(below, nodes.Join)
 
 
 def _required_of_sides(join: nodes.Join, names: Required, *, keeps_fields: bool) -> list[Required]:
+    """Returns the columns that a join needs from its left and right inputs to output ``names``."""
     from mrcore.plan.joins import renamed
 
     if join.how in ("semi", "anti"):
@@ -274,22 +286,22 @@ def _required_of_sides(join: nodes.Join, names: Required, *, keeps_fields: bool)
     has_fields = not _are_columns(join, names)
     names = _with_outer_columns(join, names)
     left = column_names(join.left)
-    taken = {new: old for new, old in renamed(join, left, column_names(join.right)) if new in names}
+    right_sources = {new: old for new, old in renamed(join, left, column_names(join.right)) if new in names}
     # A right column has the suffix only as long as the left side has a column of its name.
-    namesakes = [old for new, old in taken.items() if new != old]
-    of_left = names.intersection(left).union(namesakes, join.left_on)
-    of_right = {*taken.values(), *join.right_on}
+    clashing_names = [old for new, old in right_sources.items() if new != old]
+    left_names = names.intersection(left).union(clashing_names, join.left_on)
+    right_names = {*right_sources.values(), *join.right_on}
     if has_fields:
-        for rows, of_side in ((join.left, of_left), (join.right, of_right)):
-            of_side.update([field.name for field in _inner_fields(rows) if field.path[0] in of_side])
-    return [of_left or _any_column(join.left), of_right or _any_column(join.right)]  # a cross join has no keys
+        for rows, side_names in ((join.left, left_names), (join.right, right_names)):
+            side_names.update([field.name for field in _inner_fields(rows) if field.path[0] in side_names])
+    return [left_names or _any_column(join.left), right_names or _any_column(join.right)]  # a cross join has no keys
 
 
 def _columns_consumed(node: Node) -> Required:
     """Returns the columns that ``size()`` or ``field()`` needs; None for any other node."""
     if not isinstance(node, nodes.Size | nodes.Apply) or schema_of(node.input) is None:
         return None
-    if isinstance(node.input, nodes.Apply):  # a function has made its rows already
+    if isinstance(node.input, nodes.Apply):  # the function has already built whole rows
         return None
     if isinstance(node, nodes.Size):
         return _any_column(node.input)
@@ -299,19 +311,22 @@ def _columns_consumed(node: Node) -> Required:
 
 
 def _any_column(rows: Node) -> set[str]:
-    """Returns a column by which rows can be counted."""
+    """Returns a set with the first column's name, since even counting rows needs one column."""
     return set(column_names(rows)[:1])
 
 
 def _projection(rows: Node, names: Required) -> Projection:
-    """Returns required columns in their order, which all branches of a union must share whatever is pruned below."""
+    """Returns the required columns in schema order, or None if no plain projection is possible.
+
+    Schema order keeps the branches of a union aligned, whatever is pruned below them.
+    """
     if names is None or not _are_columns(rows, names):  # a projection would lose the fields inside objects
         return None
     return [name for name in column_names(rows) if name in names]
 
 
 def _projection_with_fields(rows: Node, names: Required) -> Projection:
-    """Does what :func:`_projection` does, also if fields inside objects are required."""
+    """Returns the required columns in schema order followed by the required nested fields, or None to keep all."""
     if names is None:
         return None
     fields = [field.name for field in _inner_fields(rows) if field.name in names]
@@ -320,15 +335,15 @@ def _projection_with_fields(rows: Node, names: Required) -> Projection:
 
 
 def _are_columns(rows: Node, names: set[str]) -> bool:
-    """Whether all names are those of known columns, and none that of a field inside an object."""
+    """Whether every name is a known top-level column, as opposed to a nested field."""
     return bool(columns_of(rows)) and names.issubset(column_names(rows))
 
 
 def column_names(rows: Node) -> list[str]:
-    """Returns the names of the columns of rows; none if they are unknown."""
+    """Returns the column names of a plan, or ``[]`` if they are unknown."""
     return [column.name for column in columns_of(rows) or ()]
 
 
 def selected(rows: Node, projection: list[str]) -> nodes.Select:
-    """Returns rows with only these columns."""
+    """Returns a projection of ``rows`` onto the named columns."""
     return nodes.Select(rows, tuple([(name, Col(name)) for name in projection]))

@@ -1,7 +1,7 @@
-"""Proves that an expression is *pure*: no result shows on which rows it is evaluated, or how often.
+"""Proves that an expression is *pure*: no result depends on which rows it is evaluated on, or how often.
 
-An expression is impure if it can fail, as an int that overflows, or if it counts the values that it cannot convert.
-Only a pure expression may be copied, or moved to where it meets further rows.
+An expression is impure if it can fail, for example by integer overflow, or if it counts the values that it cannot
+convert. Only a pure expression may be copied, or moved to a position where it sees more rows.
 
 Types decide most cases. The others are settled by interval arithmetic, which starts from the statistics of Parquet
 files. The bounds of a column ignore all filters, so a proof also holds further down in the plan.
@@ -35,11 +35,11 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
 
 Bounds = tuple[Any, Any] | None
-"""The least and the largest value that is not null; None if they are unknown."""
+"""The minimum and maximum non-null value, or None if they are unknown."""
 
-LOOKUPS_MAX = 50_000  # pairs of a node and a column that one rule traces, so that wide and deep plans take no longer
-COUNT_MAX = 1 << 48  # no input has more rows, and no text more characters
-TIME_PART_MAX = 10**9  # nanoseconds of a second
+LOOKUPS_MAX = 50_000  # (node, column) pairs traced per rule, which bounds the time for wide and deep plans
+COUNT_MAX = 1 << 48  # an upper bound on any row count or string length
+TIME_PART_MAX = 10**9  # the largest part of a time: the nanoseconds in a second
 
 _TYPE_BOUNDS: dict[str, Bounds] = {
     "bool": (False, True),
@@ -48,26 +48,26 @@ _TYPE_BOUNDS: dict[str, Bounds] = {
     "timestamp": (datetime.datetime.min, datetime.datetime.max),
     **dict.fromkeys(DECIMALS),
 }
-"""The types whose bounds are traced, and what the type alone says of them."""
+"""The types whose bounds are traced, with the bounds that the type alone guarantees."""
 
 _ARITHMETIC = ("add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "math.pow")
-"""These never fail on floats."""
+"""Operations that never fail on floats."""
 
 _MONOTONE = (
     "add", "subtract", "multiply", "days_after", "days_between", "to_int", "to_date", "to_timestamp",
     "math.check_range", "math.in_range", "math.narrow",
 )  # fmt: skip
-"""Operations whose extremes, and so their failures, lie where each argument has one of its extremes."""
+"""Operations whose extreme results, and hence failures, occur where each argument is at one of its bounds."""
 
 _MONOTONE_IN_FIRST = (
     "floor", "round", "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.epoch",
     "dt.from_epoch", "dt.to_local", "dt.to_string",
 )  # fmt: skip
-"""The same, if all other arguments are constant."""
+"""Operations that are monotone in their first argument, provided that all other arguments are constant."""
 
 
 class PurityProver:
-    """Tests the expressions of one plan, and remembers the bounds that it has traced."""
+    """Tests the expressions of one plan for purity, and caches the column bounds that it traces."""
 
     def __init__(self) -> None:
         self._bounds: dict[tuple[Node, str], Bounds] = {}
@@ -77,10 +77,11 @@ class PurityProver:
         schema = schema_of(rows)
         if isinstance(expression, Call) and expression.operation == "cells.objects":  # which only copies a column
             return True
-        if schema is None or not is_native(expression):  # what only Python computes raises on unexpected values
+        if schema is None or not is_native(expression):  # Python-only operations raise on unexpected values
             return False
         names = columns_in(expression)
-        # A field inside JSON is checked against its type when it is read. Those of Parquet and Arrow are optional.
+        # A nested JSON field is type-checked when it is read, so it can fail. Parquet and Arrow fields, which are
+        # marked optional, cannot.
         if any(field.name in names and not field.optional for field in schema.inner):
             return False
         types = TypesOf(schema)
@@ -117,7 +118,7 @@ class PurityProver:
 
 
 def _definitions(node: Node, name: str) -> list[tuple[Expression, Node]]:
-    """Returns expressions on inputs of a node, between whose bounds a column lies; none if there are no such."""
+    """Returns ``(expression, input)`` pairs whose combined bounds enclose column ``name``, or ``[]`` if unknown."""
     if _schema(node)[name].type not in _TYPE_BOUNDS or None in map(schema_of, node.inputs):
         return []
     definitions: list[tuple[Expression, Node]] = []
@@ -137,12 +138,13 @@ def _definitions(node: Node, name: str) -> list[tuple[Expression, Node]]:
         definitions = [(value, node.input) for value in _group_definitions(node, name)]
     elif isinstance(node, nodes.Join):
         definitions = _join_definitions(node, name)
-    # A field of exploded objects is no column of the input, and a field of a union may be missing from a branch.
+    # A field of exploded objects is not a column of the input, and a field of a union may be missing from a branch.
     is_defined = all(column in _schema(rows) for value, rows in definitions for column in columns_in(value))
     return definitions if is_defined else []
 
 
 def _group_definitions(groups: nodes.GroupBy, name: str) -> list[Expression]:
+    """Returns expressions on an aggregation's input whose bounds enclose its output column ``name``, or ``[]``."""
     aggregate = next((aggregate for aggregate in groups.aggregates if aggregate.name == name), None)
     if aggregate is None:
         return [Col(name)]
@@ -152,6 +154,7 @@ def _group_definitions(groups: nodes.GroupBy, name: str) -> list[Expression]:
 
 
 def _join_definitions(join: nodes.Join, name: str) -> list[tuple[Expression, Node]]:
+    """Returns the input column and side from which a join copies column ``name``, or ``[]`` if it is ambiguous."""
     from mrcore.plan.joins import renamed
 
     left = _schema(join.left)
@@ -188,7 +191,7 @@ def _bounds_in_files(table: nodes.Table, name: str) -> Bounds:
         raise
     except InputError:  # the job reports it, if it reads that file
         return None
-    return _hull([None if known.least is None else (known.least, known.most) for known in ranges if known.has_values])
+    return _hull([None if span.least is None else (span.least, span.most) for span in ranges if span.has_values])
 
 
 def _schema(rows: Node) -> Mapping[str, Column]:
@@ -199,7 +202,10 @@ def _schema(rows: Node) -> Mapping[str, Column]:
 
 
 def _hull(intervals: Iterable[Bounds]) -> Bounds:
-    """Returns the bounds that enclose all of some others. Those of the literal null have no ends."""
+    """Returns the smallest interval that contains all ``intervals``, or None if any is unknown.
+
+    The interval of a null literal, ``(None, None)``, is ignored.
+    """
     ends = []
     for interval in intervals:
         if interval is None:
@@ -212,7 +218,7 @@ def _hull(intervals: Iterable[Bounds]) -> Bounds:
 
 
 class _Facts(NamedTuple):
-    """What is known of the values of an expression."""
+    """The type, value bounds and purity of an expression."""
 
     type: str
     bounds: Bounds
@@ -220,7 +226,7 @@ class _Facts(NamedTuple):
 
 
 def _analyze(expression: Expression, types: Mapping[str, str], bounds: Mapping[str, Bounds]) -> _Facts:
-    """Returns the facts of a typed expression, given the types of its columns and the bounds of some."""
+    """Returns the type, bounds and purity of a typed expression, given its columns' types and any known bounds."""
 
     def of_leaf(leaf: Col | Lit) -> _Facts:
         kind = type_of_leaf(leaf, types)
@@ -232,6 +238,7 @@ def _analyze(expression: Expression, types: Mapping[str, str], bounds: Mapping[s
 
 
 def _of_call(call: Call, arguments: list[_Facts]) -> _Facts:
+    """Returns the type, bounds and purity of a call, given those of its arguments."""
     operation = call.operation
     types = [argument.type for argument in arguments]
     kind = typed_call(call, list(zip(call.arguments, types, strict=True)))[1]
@@ -244,7 +251,7 @@ def _of_call(call: Call, arguments: list[_Facts]) -> _Facts:
 
 
 def _proven_bounds(call: Call, kind: str, arguments: Sequence[Bounds]) -> Bounds:
-    """Returns the bounds of a call that neither fails nor counts within those of its arguments; else None."""
+    """Returns the bounds of a call's result if it is provably pure within its arguments' bounds, otherwise None."""
     operation = call.operation
     has_constant_operands = all(isinstance(argument, Lit) for argument in call.arguments[1:])
     if operation in _MONOTONE or (operation in _MONOTONE_IN_FIRST and has_constant_operands):
@@ -260,7 +267,8 @@ def _proven_bounds(call: Call, kind: str, arguments: Sequence[Bounds]) -> Bounds
     if operation == "length":
         return 0, COUNT_MAX
     is_time_part = operation in TIME_PARTS or (operation.startswith("dt.") and not operation_may_fail(operation))
-    if is_time_part and kind == "int" and arguments[0] is not None:  # text has no bounds, and its conversion counts
+    # Excludes text, which has no bounds and counts failed conversions.
+    if is_time_part and kind == "int" and arguments[0] is not None:
         return 0, TIME_PART_MAX
     return None
 
@@ -274,7 +282,7 @@ def _bounds_at_corners(call: Call, arguments: Sequence[Bounds]) -> Bounds:
     operands = [value if isinstance(value, Lit) else Col(str(index)) for index, value in enumerate(call.arguments)]
     evaluate = function_of(Call(call.operation, tuple(operands)), lambda corner, name: corner[int(name)])
     try:
-        with Findings():  # the user is not told of these values
+        with Findings():  # discard warnings about these synthetic values
             results = [evaluate(corner) for corner in itertools.product(*map(set, intervals))]
     except ArithmeticError:
         return None
@@ -282,6 +290,7 @@ def _bounds_at_corners(call: Call, arguments: Sequence[Bounds]) -> Bounds:
 
 
 def _symmetric(bounds: Bounds) -> Bounds:
+    """Returns the smallest interval ``(-m, m)`` that contains the bounds, or None if they are unknown."""
     if bounds is None or None in bounds:
         return None
     magnitude = max(map(abs, bounds))

@@ -1,4 +1,4 @@
-"""Replaces shuffles that a fused stage cannot run by operators on pairs of Python objects that do the same."""
+"""Replaces the shuffles that no fused stage can run with equivalent operators on pairs of Python objects."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _COUNT = Builtin("aggregate", "Count")
 
 
 def in_python(node: Node) -> Node:
-    """Returns the nodes that do the work of one without a fused stage; the node itself if it never needs one."""
+    """Returns the Python implementation of a node that normally runs as a fused stage. Others are unchanged."""
     match node:
         case nodes.Tokens():
             return _tokens(node)
@@ -32,12 +32,12 @@ def in_python(node: Node) -> Node:
         case nodes.Distinct(approx=False):
             return _call(Group(_keyed(node.input), _COUNT, early=True), "map", "key_of")
         case nodes.Sort():
-            limit = min(node.limit, sys.maxsize)  # which MessagePack can hold
+            limit = min(node.limit, sys.maxsize)  # must fit in a MessagePack integer
             largest = Builtin("aggregate", "MostFrequent" if node.checks_keys else "Largest", (limit,))
             return _call(_of_all(node.input, largest), "flat_map", "value_of")
         case nodes.SortLines():
             return _sorted_lines(node)
-        case nodes.Size(input=nodes.Distinct() as distinct):  # an estimate: others are replaced by now
+        case nodes.Size(input=nodes.Distinct() as distinct):  # only an approximate distinct() remains at this point
             return _total(node, _of_all(distinct.input, Builtin("aggregate", "Estimate")))
         case nodes.Size():
             return _total(node, Group(_call(node.input, "map", "nothing_of"), _COUNT, partitions=1, early=True))
@@ -47,10 +47,12 @@ def in_python(node: Node) -> Node:
 
 
 def _call(elements: Node, kind: str, name: str, *arguments: object) -> Node:
+    """Returns a step that applies the built-in function ``name`` as a ``kind`` step, such as map or filter."""
     return Operate(elements, Builtin(kind, name, arguments))
 
 
 def _tokens(node: nodes.Tokens) -> Node:
+    """Returns a Python tokenizing step, or the node itself if its text scan can tokenize."""
     if not isinstance(node.input, nodes.Scan):
         return Operate(node.input, Tokenize(node.keys))
     if node.document:
@@ -59,6 +61,7 @@ def _tokens(node: nodes.Tokens) -> Node:
 
 
 def _groups(node: nodes.GroupBy) -> Node:
+    """Returns a row aggregation as a Python shuffle of ``(key, row)`` pairs."""
     from mrcore.engine.rows.group_layout import has_series
 
     rows = _without_fused_steps(node.input) if isinstance(node.input, nodes.Table) else node.input
@@ -67,14 +70,14 @@ def _groups(node: nodes.GroupBy) -> Node:
     aggregate = Builtin("aggregate", "RowOfGroup", (node.by, node.aggregates, node.shown, wide))
     if node.by:
         return _call(Group(keyed, aggregate, early=True), "map", "value_of")
-    # No rows make no group. Then the row that stands behind the group is the first one.
+    # An empty input produces no group. Append the result for that case, and take whichever row comes first.
     group = _call(Group(keyed, aggregate, partitions=1, early=True), "map", "value_of")
-    of_no_rows = nodes.Items(({result.name: result.definition.empty_result() for result in node.aggregates},))
-    return nodes.Limit(nodes.Union((group, of_no_rows)), 1)
+    empty_result = nodes.Items(({result.name: result.definition.empty_result() for result in node.aggregates},))
+    return nodes.Limit(nodes.Union((group, empty_result)), 1)
 
 
 def _without_fused_steps(table: nodes.Table) -> Node:
-    """Returns the steps that a rewrite has given to a scan as nodes of their own."""
+    """Returns the table with its fused steps turned back into separate nodes."""
     rows: Node = msgspec.structs.replace(table, steps=())
     for step in table.steps:
         if isinstance(step, row_spec.Sessions):
@@ -86,7 +89,7 @@ def _without_fused_steps(table: nodes.Table) -> Node:
 
 def _sessions(node: nodes.InSessions | nodes.LateForSessions) -> Node:
     """Returns nodes that bring the rows of each key together, and find its sessions there."""
-    names = ()  # of the columns of packed rows; the rows travel as dicts
+    names = ()  # the column names of packed rows; empty because these rows are dicts
     groups = Group(_call(node.input, "map", "SessionPair", node.by, names))
     if isinstance(node, nodes.LateForSessions):
         return _call(groups, "flat_map", "RowsTooLate", node.gap, node.grace, node.close_delay, names)
@@ -94,7 +97,7 @@ def _sessions(node: nodes.InSessions | nodes.LateForSessions) -> Node:
 
 
 def _sorted_lines(node: nodes.SortLines) -> Node:
-    """Sorts in one partition, because those of a hash have no order among them."""
+    """Returns a Python sort of lines. It uses one partition, because hash partitions have no order among them."""
     keyed = _call(node.input, "key_by", "KeyOfLine", node.order)
     if node.order.unique:
         return _call(Group(keyed, Builtin("aggregate", "First"), partitions=1, early=True), "map", "sorted_element")
@@ -108,8 +111,9 @@ def _keyed(elements: Node) -> Node:
     return _call(elements, "key_by", "same")
 
 
-def _total(end: nodes.Size, whole: Node) -> Node:
-    return nodes.Total(_call(whole, "map", "value_of"), number=end.number)
+def _total(end: nodes.Size, count_pair: Node) -> Node:
+    """Returns the action that replaces ``size()``, given a plan with one pair whose value is the count."""
+    return nodes.Total(_call(count_pair, "map", "value_of"), number=end.number)
 
 
 def _of_all(elements: Node, aggregate: Builtin) -> Node:

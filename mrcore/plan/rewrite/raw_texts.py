@@ -1,4 +1,4 @@
-"""Has all files read, or read as they are, where the command says so for a plan that the user's program made."""
+"""Applies the CLI options for reading raw bytes and reading all files to a plan that a user's program built."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from mrcore.plan.nodes import Node, Scan, Table, rebuild
 
 
 def raw(plan: Node) -> Node:
-    """Returns the plan with its texts read as they are, even where they look compressed."""
+    """Returns a plan whose scans read files as they are, even if they look compressed."""
 
     def change(node: Node) -> Node:
         return msgspec.structs.replace(node, raw=True) if isinstance(node, Scan | Table) else node
@@ -18,7 +18,7 @@ def raw(plan: Node) -> Node:
 
 
 def all_files(plan: Node) -> Node:
-    """Returns the plan with nothing skipped in the folders of its texts. Tables have chosen their files already."""
+    """Returns a plan whose text scans skip no file in a directory. Tables have already chosen their files."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, Scan) or node.form is not None:

@@ -1,4 +1,4 @@
-"""Writes into each step on rows what is known of their columns, before other rules and caches hide that."""
+"""Records input schemas in the row operators of a plan, before other rules and caches make them unavailable."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.properties import columns_of, fields_of, has_all_columns, schema_of
 
-_KEEPERS = Cache | Checkpoint | Collect | RowIndex | Slice  # whose rows may be left in column files
+_KEEPERS = Cache | Checkpoint | Collect | RowIndex | Slice  # nodes whose rows may be stored in column files
 
 
 def state_columns(plan: Node) -> Node:
-    """Returns the plan with typed expressions, and with the columns of rows in joins and where rows are sorted."""
+    """Returns a plan with typed expressions, and input schemas recorded in nodes that shuffle or store rows."""
     if not any(isinstance(node, GroupBy | Join | Order | Best | RowIndex | Select | Where) for node in walk(plan)):
         return plan
 
@@ -40,7 +40,7 @@ def state_columns(plan: Node) -> Node:
             sides = columns_of(node.left), columns_of(node.right)
             if sides[0] is None or sides[1] is None:
                 return node
-            kinds = [{one.name: one.type for one in fields_of(side) or ()} for side in (node.left, node.right)]
+            kinds = [{column.name: column.type for column in fields_of(side) or ()} for side in (node.left, node.right)]
             from mrcore.plan.joins import check_keys
 
             floats = check_keys(kinds[0], kinds[1], node)
@@ -54,8 +54,8 @@ def state_columns(plan: Node) -> Node:
             return msgspec.structs.replace(node, columns=node.columns or fields_of(node.input) or ())
         if isinstance(node, Order | Best) and not node.names:
             columns = columns_of(node.input) or ()
-            made = msgspec.structs.replace(node, names=tuple([one.name for one in columns]))
-            return msgspec.structs.replace(made, columns=columns) if has_all_columns(node.input) else made
+            with_names = msgspec.structs.replace(node, names=tuple([column.name for column in columns]))
+            return msgspec.structs.replace(with_names, columns=columns) if has_all_columns(node.input) else with_names
         if isinstance(node, _KEEPERS) and not node.columns and has_all_columns(node.input):
             return msgspec.structs.replace(node, columns=columns_of(node.input) or ())
         return _typed_step(node)
@@ -64,29 +64,32 @@ def state_columns(plan: Node) -> Node:
 
 
 def _with_input_columns(keyed: Keyed) -> Keyed:
-    """Returns an operator that states the columns which its inputs have now, unless a cache hides them."""
+    """Returns a keyed operator with its inputs' current columns recorded, unless a cache makes them unknown."""
     replace = msgspec.structs.replace
-    given = tuple([columns_of(rows) or () for rows in keyed.branches])
-    if not all(given):
+    input_columns = tuple([columns_of(rows) or () for rows in keyed.branches])
+    if not all(input_columns):
         return keyed
     sides = []
     for number, side in enumerate(keyed.step.sides):
-        types = {column.name: column.type for column in given[keyed.step.input_sides.index(number)]}
-        sides.append(replace(side, columns=tuple([replace(one, type=types[one.name]) for one in side.columns])))
-    return replace(keyed, step=replace(keyed.step, sides=tuple(sides)), columns=given)
+        types = {column.name: column.type for column in input_columns[keyed.step.input_sides.index(number)]}
+        sides.append(
+            replace(side, columns=tuple([replace(column, type=types[column.name]) for column in side.columns]))
+        )
+    return replace(keyed, step=replace(keyed.step, sides=tuple(sides)), columns=input_columns)
 
 
 def type_expressions(plan: Node) -> Node:
-    """Returns the plan with typed expressions: a number of days behind a date is one then, and not a number."""
+    """Returns a plan with operations resolved by operand type: for example, ``date + int`` then adds days."""
     return rebuild(plan, _typed_step) if any(isinstance(node, Select | Where) for node in walk(plan)) else plan
 
 
 def _typed_step(node: Node) -> Node:
+    """Returns a filter or projection with typed expressions, if its input schema is known."""
     from mrcore.engine.expr.expression_types import typed
 
-    if not isinstance(node, Where | Select) or (known := schema_of(node.input)) is None:
+    if not isinstance(node, Where | Select) or (schema := schema_of(node.input)) is None:
         return node
-    types = TypesOf(known)
+    types = TypesOf(schema)
     if isinstance(node, Where):
         return msgspec.structs.replace(node, condition=typed(node.condition, types))
     if all(isinstance(expression, Col) for _, expression in node.columns):

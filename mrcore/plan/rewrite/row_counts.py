@@ -1,8 +1,8 @@
-"""Has native code count rows where only their number is wanted: as a single group.
+"""Rewrites ``size()`` as a native aggregation with a single group.
 
-``size()`` is the length of what ``collect()`` returns, also where faulty rows are left out. So a job that skips them
-reads all columns of CSV, and functions count the rows if a step before may fail. Values of Parquet have their types
-already, and a key of JSON that a job does not need never stops it.
+``size()`` must equal the length of ``collect()``, even when bad rows are skipped. A job that skips them therefore reads
+all CSV columns, and Python counts the rows if an earlier step may fail. Parquet values are already typed, and a JSON
+key that a job does not use never causes an error.
 """
 
 from __future__ import annotations
@@ -37,39 +37,41 @@ _ALL = "all rows"  # the key of the group
 
 
 def count_rows(plan: Node, *, skips_bad: bool) -> Node:
-    """Returns the plan with a group of all rows in place of the rows whose number is its end."""
+    """Returns a plan in which ``size()`` counts rows with a native aggregation, where that is safe."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, Size) or not _are_made_natively(node.input):
             return node
         from mrcore.engine.functions.row_functions import ColumnOf
 
-        tables = [one for one in walk(node.input) if isinstance(one, Table)]
+        tables = [source for source in walk(node.input) if isinstance(source, Table)]
         checks_values = skips_bad and not all(isinstance(table.form, Columnar | JsonLines) for table in tables)
-        read = (columns_of(node.input) or ()) if checks_values else ()
-        names = [column.name for column in read if column.type != "json"]
-        alike = Select(node.input, ((_ALL, Lit(1)), *[(name, Col(name)) for name in names]))
+        checked_columns = (columns_of(node.input) or ()) if checks_values else ()
+        names = [column.name for column in checked_columns if column.type != "json"]
+        keyed_rows = Select(node.input, ((_ALL, Lit(1)), *[(name, Col(name)) for name in names]))
         counts = [RowAggregate(f"values of {name}", "count", name) for name in names]
-        group = GroupBy(alike, (_ALL,), (RowAggregate("count", "count"), *counts))
+        group = GroupBy(keyed_rows, (_ALL,), (RowAggregate("count", "count"), *counts))
         return Total(Apply(group, "flat_map", ColumnOf("count")), number=node.number)
 
     return rebuild(plan, change)
 
 
 def _are_made_natively(rows: Node) -> bool:
-    """Whether native code makes the rows, and no step on them may fail."""
+    """Whether native code produces the rows, and none of their steps can fail."""
     for node in walk(rows):
-        made = [node.condition] if isinstance(node, Where) else []
-        made += [one for _, one in node.columns] if isinstance(node, Select) else []
-        if any(map(may_fail, made)):
+        expressions = [node.condition] if isinstance(node, Where) else []
+        expressions += [value for _, value in node.columns] if isinstance(node, Select) else []
+        if any(map(may_fail, expressions)):
             return False
-    left = [rows]
+    stack = [rows]
     seen = set[bytes]()
-    while left:
-        maker = before_steps(left.pop())
-        if isinstance(maker, Cache | Checkpoint) or (isinstance(maker, Union) and columns_of(maker) is not None):
-            left += [one for one in maker.inputs if one.digest not in seen]
-            seen.update(one.digest for one in maker.inputs)
-        elif not isinstance(maker, Table | Join | GroupBy | Over | RowBatches | RowIndex | Slice):
+    while stack:
+        producer = before_steps(stack.pop())
+        if isinstance(producer, Cache | Checkpoint) or (
+            isinstance(producer, Union) and columns_of(producer) is not None
+        ):
+            stack += [source for source in producer.inputs if source.digest not in seen]
+            seen.update(source.digest for source in producer.inputs)
+        elif not isinstance(producer, Table | Join | GroupBy | Over | RowBatches | RowIndex | Slice):
             return False
     return True

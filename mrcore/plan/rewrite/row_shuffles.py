@@ -1,4 +1,4 @@
-"""Turns a logical join, sort or top-N into physical nodes: its keyed inputs, a shuffle, and the operator behind it."""
+"""Expands a logical join, sort or top-N into physical nodes: keyed inputs, a shuffle and a merge operator."""
 
 from __future__ import annotations
 
@@ -58,8 +58,8 @@ def join_operator_of(node: Join) -> SortMergeJoin:
         names = tuple([column.name for column in columns])
         keys.append(ShuffleKey(role, by, names, columns if is_whole else (), cells=cells_among(columns)))
     left, right = keys
-    taken = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
-    return SortMergeJoin(node.how, left, right, taken, node.suffix, node.first, node.is_unordered)
+    right_columns = () if node.how in ("semi", "anti") else renamed(node, left.names, right.names)
+    return SortMergeJoin(node.how, left, right, right_columns, node.suffix, node.first, node.is_unordered)
 
 
 def mixed_keys(plan: Node) -> set[str]:
