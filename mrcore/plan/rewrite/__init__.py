@@ -1,7 +1,22 @@
-"""Rewrites a plan with rules that may change how it is computed, but never what comes out.
+"""The optimizer: rewrites a logical plan with rules that may change how it is computed, but never its result.
 
-Each rule is a function that obeys one law: ``tests/sharing/plan_reference.py`` gives the plan the same meaning before
-and after it.
+Each rule is a function from plan to plan. The reference interpreter in ``tests/sharing/plan_reference.py`` must give
+the same result before and after it. :mod:`mrcore.plan.physical` then lowers the rewritten plan to stages.
+
+Start with :func:`prepare`, which applies the rules in order. The modules, by topic:
+
+- Rules for every plan: ``rules``, ``row_columns``, ``limits``, ``samples``, ``caches``.
+- Pushdown: ``predicate_pushdown``, ``purity``, ``projection_pushdown``, ``checked_columns``, ``late_key_checks``.
+- Joins: ``join_order``, ``join_graph``, ``join_context``, ``semi_join_reduction``, ``broadcast_joins``,
+  ``build_sides``, ``ordered_joins``, ``shared_joins``, ``loop_inputs``.
+- Order and part files: ``sort_enforcement``, ``sort_ties``, ``stream_order``, ``part_counts``.
+- Faster equivalents: ``line_tables``, ``column_values``, ``row_counts``, ``shifted_sums``.
+- Nested, wide and JSON values: ``cells``, ``cell_expressions``, ``cell_aggregates``, ``json_columns``,
+  ``typed_fields``, ``over_encodings``, ``keyed_inputs``.
+- Exact output: ``output_types``, ``number_spellings``, ``carried_columns``.
+- Choosing native or Python operators, during lowering: ``tiers``, ``python_tier``, ``row_shuffles``,
+  ``element_shuffles``, ``timed_stages``.
+- CLI options: ``raw_texts``, ``without_combiners``.
 """
 
 from __future__ import annotations
@@ -20,7 +35,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
 
 _TEXT_NODES = nodes.Scan | nodes.Tokens | nodes.Group | nodes.Distinct | nodes.Sort | nodes.End
-"""No rule on rows changes a plan of these nodes alone, so such a plan does not load those rules."""
+"""The row rules cannot change a plan made only of these nodes, so they are not imported for it."""
 _LOSE_ORDER = {nodes.Join, nodes.GroupBy, nodes.Best, nodes.Distinct}
 
 
@@ -32,7 +47,7 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
     Args:
         memory: the job's memory budget in bytes, or None if the user has set none.
-        skips_bad: the job leaves out malformed rows, and those on which a step fails.
+        skips_bad: the job skips malformed rows, and rows on which a step fails.
     """
     kinds = set(map(type, walk(plan)))
     # A stream's stored state depends on its steps, so the rules that move or replace steps are for batch jobs alone.
@@ -52,7 +67,7 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
 
         note_lost_sorts(plan)
 
-    # ---- Nodes become typed steps on rows where they can, because the later rules understand only those.
+    # ---- Convert nodes to typed row steps where possible, because the later rules understand only those.
     from mrcore.plan.rewrite.column_values import group_values
     from mrcore.plan.rewrite.json_columns import key_json_values
     from mrcore.plan.rewrite.row_counts import count_rows
@@ -79,7 +94,7 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
         plan = share_shifted_sums(plan)
     plan = count_rows(plan, skips_bad=skips_bad)
 
-    # ---- Filters move before projections do, so that a column which only a filter reads ends right behind it.
+    # ---- Push filters before projections, so that a column that only a filter reads is dropped right after it.
     if is_batch:
         from mrcore.plan.rewrite.predicate_pushdown import push_predicates
         from mrcore.plan.rewrite.projection_pushdown import ProjectionPushdown
@@ -107,10 +122,10 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
         if any(isinstance(node, nodes.Table) and node.inner for node in walk(plan)):
             from mrcore.plan.rewrite.typed_fields import parse_typed_fields
 
-            plan = parse_typed_fields(plan)  # of the steps that could not move into a scan
+            plan = parse_typed_fields(plan)  # for the steps that could not move into a scan
     plan = state_columns(plan)  # the columns are final, and the rules below read them
 
-    # ---- Sorts come before joins, because a join whose order no result shows has more strategies.
+    # ---- Sorts come before joins, because a join whose order does not matter has more strategies.
     if has_joins or kinds & {nodes.Order, nodes.PositionOrder}:
         from mrcore.plan.rewrite.sort_enforcement import enforce_orders
 
@@ -121,17 +136,17 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
         from mrcore.plan.rewrite.join_order import optimize_joins
         from mrcore.plan.rewrite.ordered_joins import expand_ordered_joins
 
-        plan = choose_broadcast_joins(plan, memory)  # by the sizes that the projections have left
+        plan = choose_broadcast_joins(plan, memory)  # uses the sizes after projection pushdown
         if is_batch:
-            plan = optimize_joins(plan)  # by the rows that the filters have left
-        plan = expand_ordered_joins(plan)  # those that are not broadcast
-        plan = choose_build_sides(plan)  # of all joins that there are now
+            plan = optimize_joins(plan)  # uses the row counts after predicate pushdown
+        plan = expand_ordered_joins(plan)  # only joins that are not broadcast
+        plan = choose_build_sides(plan)  # includes the joins that the rules above added
         if _has_input_of_several_joins(plan):
             from mrcore.plan.rewrite.loop_inputs import partition_loop_inputs
 
             plan = partition_loop_inputs(plan)
 
-    # ---- The rules above know no cells, and a cache that is read hides the columns of its rows.
+    # ---- Cells come after the rules above, which do not support them, and before caches, which hide the schema.
     if is_batch and any(map(_makes_objects, walk(plan))):
         from mrcore.plan.rewrite.cells import use_cells
 
@@ -145,7 +160,7 @@ def _has_input_of_several_joins(plan: Node) -> bool:
 
 
 def _makes_objects(node: Node) -> bool:
-    """Whether a node reads or computes a column that has no plain type."""
+    """Whether a node reads or computes a nested or wide column, which would hold Python objects."""
     if isinstance(node, nodes.Cached):
         return not all(column.type in PLAIN_TYPES for column in node.stored.columns)
     is_source = isinstance(node, nodes.Table | nodes.RowBatches | nodes.Select | nodes.GroupBy)
@@ -157,7 +172,7 @@ def _makes_objects(node: Node) -> bool:
 
 
 def keep_types(plan: Node) -> Node:
-    """Returns the plan with the types of its Parquet and Arrow output; see :mod:`mrcore.plan.rewrite.output_types`."""
+    """Returns a plan whose Parquet and Arrow output keeps the input's exact types; see ``output_types``."""
 
     def is_table(node: Node) -> bool:
         return isinstance(node, Write) and node.format in COLUMNAR
@@ -170,7 +185,7 @@ def keep_types(plan: Node) -> Node:
 
 
 def rewrite(plan: Node) -> Node:
-    """Returns the plan after all rules, each applied once, from the inputs to the end."""
+    """Returns the plan after applying each of ``RULES`` once, from the scans to the sink."""
     for rule in RULES:
         plan = rule(plan)
     return share(plan)

@@ -1,4 +1,4 @@
-"""The rules that hold for every tier; see :mod:`mrcore.plan.rewrite`."""
+"""The rewrite rules that apply to every plan, whether it runs natively or in Python."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from mrcore.plan.rewrite.samples import place_samples
 
 
 def forget_times(plan: Node) -> Node:
-    """Removes what means nothing without windows or a stream: when rows happened, and how often changes come."""
+    """Removes the ``with_time()`` and ``changes()`` nodes, which have no effect without windows or a stream."""
     if not any(isinstance(node, nodes.EventTime | nodes.Changes) for node in walk(plan)):
         return plan
     from mrcore.plan.clocks import leave_out_repeats
@@ -31,9 +31,9 @@ def share(plan: Node) -> Node:
 
 
 def prune(plan: Node) -> Node:
-    """Removes work that the end does not look at, such as counts if only their number is wanted.
+    """Removes work that the result does not need, such as counting each word when only ``size()`` is requested.
 
-    ``verify()`` holds for the whole chain, wherever it stands, so it is moved behind the end.
+    ``verify()`` applies to the whole plan wherever it was called, so it is moved to the root.
     """
 
     def change(node: Node) -> Node:
@@ -56,7 +56,7 @@ def prune(plan: Node) -> Node:
 
 
 def skip_lines(plan: Node) -> Node:
-    """Finds words in a text itself instead of in its lines: they are the same, and native code can then find them."""
+    """Tokenizes a text directly instead of line by line, which gives the same words and can run natively."""
 
     def change(node: Node) -> Node:
         if isinstance(node, nodes.Tokens) and not node.keys.cross_lines:
@@ -69,7 +69,7 @@ def skip_lines(plan: Node) -> Node:
 
 
 def read_column(plan: Node) -> Node:
-    """Finds words in a column of files itself, so that native code can do it, instead of in its values."""
+    """Replaces tokenizing a table column's values with a text scan of that column, which can run natively."""
 
     def change(node: Node) -> Node:
         column = node.input if isinstance(node, nodes.Tokens) else None
@@ -80,19 +80,19 @@ def read_column(plan: Node) -> Node:
         if not isinstance(column.code, ColumnOf):
             return node
         table = column.input
-        wanted = column.code.name
+        column_name = column.code.name
         while isinstance(table, nodes.Select) and not table.keeps and len(table.columns) == 1:
             ((name, value),) = table.columns
-            if name != wanted or not isinstance(value, Col):
+            if name != column_name or not isinstance(value, Col):
                 return node
-            wanted = value.name
+            column_name = value.name
             table = table.input
         if type(table) is not nodes.Table:
             return node
-        found = next((one for one in (*table.columns, *table.inner) if one.name == wanted), None)
-        if found is None or found.type != "string":
+        text_column = next((field for field in (*table.columns, *table.inner) if field.name == column_name), None)
+        if text_column is None or text_column.type != "string":
             return node
-        return node.reading((nodes.Scan(table.paths, "utf-8", table.raw, table.form, found, table.cut),))
+        return node.reading((nodes.Scan(table.paths, "utf-8", table.raw, table.form, text_column, table.cut),))
 
     return nodes.rebuild(plan, change)
 
@@ -101,7 +101,7 @@ _ROW_STEPS = nodes.Select | nodes.Where | nodes.Clocked | nodes.InWindows | node
 
 
 def absorb_row_steps(plan: Node) -> Node:
-    """Gives the steps between the rows of files and their groups, or batches, to the reader: native code takes them."""
+    """Fuses the native row steps between a table and its aggregation or ``map_batches`` into the scan."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, nodes.GroupBy | nodes.RowBatches):
@@ -118,29 +118,30 @@ def absorb_row_steps(plan: Node) -> Node:
                 steps.append(row_spec.Where(below.condition))
             elif isinstance(below, nodes.Clocked | nodes.InWindows | nodes.LateForDays | nodes.Explode):
                 steps.append(below.step)
-            elif not isinstance(below, nodes.SelectWithFields):  # to a scan, fields are columns, which it would drop
+            # Skip it: a scan treats nested fields as columns, so the projection would drop them.
+            elif not isinstance(below, nodes.SelectWithFields):
                 steps.append(row_spec.Select(below.columns, below.keeps))
             below = below.input
         is_native = below is not node.input and all(map(row_spec.is_native_step, steps))
         if not is_native or not isinstance(below, nodes.Table) or below.steps:
             return node
-        named = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])
-        return node.reading((msgspec.structs.replace(below, steps=named),))
+        fused_steps = row_spec.with_last_named((*below.columns, *below.inner), steps[::-1])
+        return node.reading((msgspec.structs.replace(below, steps=fused_steps),))
 
     return nodes.rebuild(plan, change)
 
 
 def keep_partitions(plan: Node) -> Node:
-    """Removes a shuffle of elements whose equal keys are together already, each key once."""
+    """Removes a shuffle whose input is already partitioned by the same key, with each key occurring once."""
 
     def change(node: Node) -> Node:
         if isinstance(node, nodes.Distinct) and partitioned_by(node.input) == "element":
             return node.input
         if isinstance(node, nodes.Group) and partitioned_by(node.input) == "key":
-            maker = maker_of(node.input)
-            counted = isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting)
-            plain = nodes.Group(node.input, node.aggregate) == node
-            if counted and plain and _keeps_one(node.aggregate):
+            producer = maker_of(node.input)
+            is_count = isinstance(producer, nodes.Group) and isinstance(producer.aggregate, nodes.Counting)
+            has_no_options = nodes.Group(node.input, node.aggregate) == node
+            if is_count and has_no_options and _keeps_one(node.aggregate):
                 return node.input
         return node
 
@@ -148,14 +149,14 @@ def keep_partitions(plan: Node) -> Node:
 
 
 def _keeps_one(aggregate: object) -> bool:
-    """Whether an aggregate returns a single int as it is."""
+    """Whether an aggregate over a single int returns that int unchanged."""
     from mrcore.engine.aggregates import First, Max, Min, Sum
 
     return type(aggregate) in (Sum, Min, Max, First)
 
 
 def keeps_all(aggregate: object) -> bool:
-    """Whether an aggregate keeps all values, so that it is of no use to apply it early."""
+    """Whether an aggregate retains all its values, so that a combiner would gain nothing."""
     if aggregate is None or isinstance(aggregate, nodes.Counting | nodes.Postings):
         return False
     from mrcore.engine.aggregates.list_aggregates import Collect
@@ -166,7 +167,7 @@ def keeps_all(aggregate: object) -> bool:
 
 
 def lift(plan: Node) -> Node:
-    """Lets map tasks fold their own values before the shuffle, where an aggregate or a combiner folds values."""
+    """Returns a plan whose map tasks pre-aggregate before the shuffle, wherever an aggregate or combiner allows."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, nodes.Group) or keeps_all(node.aggregate):

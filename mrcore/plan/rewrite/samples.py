@@ -1,8 +1,8 @@
-"""The rule for ``sample()``: records are chosen where they are read, by their places in files.
+"""Implements ``sample()``: records are selected as they are read, by their positions in the files.
 
-A place is the same whatever the splits are, but only tasks that read the files know it. So a sample moves down through
-the steps that leave elements where they are, to the rows of files if it can. Native code then skips all other rows.
-Behind a shuffle elements have no places, and are chosen by what they are.
+A position does not depend on the splits, but only the tasks that read the files know it. A sample is therefore pushed
+down through the steps that preserve elements, into a table scan if possible, where native code skips all other rows.
+After a shuffle, elements have no positions and are selected by their content.
 """
 
 from __future__ import annotations
@@ -41,26 +41,27 @@ _PASSED = (Where, Select, Order, Repartition, Verify)
 
 
 def place_samples(plan: Node) -> Node:
-    """Replaces each ``sample()`` by the reading of some rows, or by a function that chooses."""
+    """Returns a plan with each ``sample()`` replaced by a sampling scan or a filter function."""
     nodes = walk(plan)
     if not any(isinstance(node, Sample) for node in nodes):
         return plan
-    made: dict[bytes, Node] = {}
-    below: dict[bytes, int] = {}  # samples below a node: each has other numbers, also if the user gave no seeds
+    rebuilt_nodes: dict[bytes, Node] = {}
+    # Mixed into the seed, so that nested samples are independent even with equal seeds.
+    sample_depths: dict[bytes, int] = {}
     for node in nodes:
-        many = max([below[one.digest] for one in node.inputs], default=0)
-        new = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        depth = max([sample_depths[source.digest] for source in node.inputs], default=0)
+        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(node, Sample):
-            seed = xxh3_64_intdigest(b"%d %d" % (node.seed, many))
+            seed = xxh3_64_intdigest(b"%d %d" % (node.seed, depth))
             new = _sampled(new.inputs[0], Sampling(node.fraction, seed))
-            many = many + 1
-        made[node.digest] = new
-        below[node.digest] = many
-    return made[plan.digest]
+            depth = depth + 1
+        rebuilt_nodes[node.digest] = new
+        sample_depths[node.digest] = depth
+    return rebuilt_nodes[plan.digest]
 
 
 def nodes_below_samples(plan_nodes: Sequence[Node]) -> set[Node]:
-    """Returns the nodes from which a sample is computed. Their kinds decide how it draws, and so which rows it has.
+    """Returns the nodes that feed a sample. Rewriting them could change how it is drawn, and so which rows it has.
 
     Args:
         plan_nodes: as :func:`mrcore.plan.nodes.walk` returns them.
@@ -73,7 +74,7 @@ def nodes_below_samples(plan_nodes: Sequence[Node]) -> set[Node]:
 
 
 def draws_from_tables(sample: Sample) -> bool:
-    """Whether the scans of tables draw a sample, which then does not depend on the columns of the rows."""
+    """Whether a sample will be drawn by table scans, in which case it does not depend on the columns."""
     for rows in sample.input.inputs if isinstance(sample.input, Union) else sample.inputs:
         while isinstance(rows, Where | Select | Order):
             rows = rows.input
@@ -83,34 +84,35 @@ def draws_from_tables(sample: Sample) -> bool:
 
 
 def _sampled(node: Node, sample: Sampling) -> Node:
-    """Returns the elements of a node that a sample has."""
-    made = dict[bytes, Node]()
-    left = [node]
-    while left:
-        branches = left[-1].inputs if isinstance(left[-1], Union) else ()
-        if missing := [one for one in branches if one.digest not in made]:
-            left += missing
-        elif (last := left.pop()).digest not in made:
-            sampled = tuple([made[one.digest] for one in branches])
-            made[last.digest] = last.reading(sampled) if branches else _of_branch(last, sample)
-    return made[node.digest]
+    """Returns a plan for a sample of the node. The branches of unions are sampled separately."""
+    results = dict[bytes, Node]()
+    stack = [node]
+    while stack:
+        branches = stack[-1].inputs if isinstance(stack[-1], Union) else ()
+        if missing := [branch for branch in branches if branch.digest not in results]:
+            stack += missing
+        elif (current := stack.pop()).digest not in results:
+            sampled_branches = tuple([results[branch.digest] for branch in branches])
+            results[current.digest] = current.reading(sampled_branches) if branches else _of_branch(current, sample)
+    return results[node.digest]
 
 
 def _of_branch(node: Node, sample: Sampling) -> Node:
-    placed = _by_place(node, sample)
-    if placed is not None:
-        return placed
+    """Returns a plan that samples a node by position if possible, and otherwise by content."""
+    by_position = _by_place(node, sample)
+    if by_position is not None:
+        return by_position
     from mrcore.engine.functions.row_functions import PairOf
     from mrcore.engine.functions.sampled import ByContent
 
-    maker = maker_of(node)
-    by_key = isinstance(maker, Group) and maker.reduce is None
-    by_key |= isinstance(maker, Apply) and isinstance(maker.code, PairOf)
+    producer = maker_of(node)
+    by_key = isinstance(producer, Group) and producer.reduce is None
+    by_key |= isinstance(producer, Apply) and isinstance(producer.code, PairOf)
     return Apply(node, "filter", ByContent(sample, by_key=by_key))
 
 
 def _by_place(node: Node, sample: Sampling) -> Node | None:
-    """Returns the same if the elements have places, else None."""
+    """Returns a plan that samples the elements by their file positions, or None if they have no positions."""
     from mrcore.engine.functions.sampled import ByPlace
 
     steps = []
@@ -122,12 +124,12 @@ def _by_place(node: Node, sample: Sampling) -> Node | None:
     if type(node) is Table:
         fields = {name: getattr(node, name) for name in node.__struct_fields__ if name != "digest"}
         return on_top_of(SampledTable(**fields, sample=sample), steps)
-    apart = node if _is_source(node) or _is_sampled(node) else _apart(node)
-    return None if apart is None else on_top_of(Apply(apart, "map_record", ByPlace(sample)), steps)
+    source = node if _is_source(node) or _is_sampled(node) else _apart(node)
+    return None if source is None else on_top_of(Apply(source, "map_record", ByPlace(sample)), steps)
 
 
 def _is_source(node: Node) -> bool:
-    """Whether tasks read these elements from files, each at a place of its own."""
+    """Whether tasks read these elements directly from the input, each at a distinct position."""
     if isinstance(node, Tokens):
         from mrcore.engine.text.keys import is_plain
 
@@ -136,16 +138,17 @@ def _is_source(node: Node) -> bool:
 
 
 def _is_sampled(node: Node) -> bool:
-    """Whether a function chooses among elements that have places."""
+    """Whether a node is a function that samples by position."""
     from mrcore.engine.functions.sampled import ByPlace
 
     return isinstance(node, Apply) and isinstance(node.code, ByPlace)
 
 
 def _apart(node: Node) -> Node | None:
-    """Returns a chain in which records may make several elements, made anew so that no other chain shares it.
+    """Returns a private copy of a chain of steps from a source, or None if the chain loses file positions.
 
-    What chains share is kept on disk, where nothing is known of places. None: the elements have none.
+    The steps may emit several elements per record. A copy is needed because the output of a shared step is stored on
+    disk, without positions.
     """
     from mrcore.engine.functions.elements import TokensOf
     from mrcore.engine.functions.sampled import Apart
@@ -165,4 +168,5 @@ def _apart(node: Node) -> Node | None:
 
 
 def _hooks(node: Node) -> bool:
+    """Whether a node has a ``setup`` or ``teardown`` hook."""
     return getattr(node, "hooks", Hooks()) != Hooks()

@@ -1,4 +1,4 @@
-"""Semi-join reduction: an aggregation that is then joined computes only the groups that can find a partner.
+"""Semi-join reduction: an aggregation that feeds a join computes only the groups that can have a match.
 
 ``few.join(many.group_by("k").agg(...), "k")``, the form that a correlated subquery takes in a data frame, becomes
 ``few.join(many.join(few, "k", "semi").group_by("k").agg(...), "k")``. ``few`` is computed once, and stored.
@@ -33,9 +33,10 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.rewrite.join_context import JoinContext
 
-SHARE_MAX = 0.25  # of the groups that may be left, and of the aggregation's rows that the other side may have
-ROWS_MIN = 100_000  # fewer are aggregated in the time that the further steps take
-SPARSENESS_MAX = 16  # ints in the range of a key for each of its values, at most
+# The maximum fraction of groups that remain, and the other side's maximum size relative to the aggregated rows.
+SHARE_MAX = 0.25
+ROWS_MIN = 100_000  # aggregating fewer rows takes no longer than the added steps
+SPARSENESS_MAX = 16  # a key's range is assumed to hold at most this many ints per distinct value
 STEPS_MAX = 16  # filters and projections that are searched, above an aggregation and below it
 
 
@@ -44,7 +45,7 @@ class Reducible(NamedTuple):
 
     Attributes:
         steps: the filters and projections above the aggregation, from the join down.
-        keys: the name in the aggregation's input of each join key that is one of its keys.
+        keys: for each join key that is also a grouping key, its name in the aggregation's input.
     """
 
     steps: tuple[Node, ...]
@@ -53,16 +54,16 @@ class Reducible(NamedTuple):
 
 
 class PrivateSelect(nodes.Select, frozen=True, eq=False, kw_only=True):
-    """A projection that stays apart from an equal one elsewhere in the plan.
+    """A projection that is not merged with an equal projection elsewhere in the plan.
 
-    An aggregation scans its table itself. Steps that it shared with another reader would be stored instead.
+    This lets an aggregation scan its table itself. Steps shared with another consumer would be materialized instead.
     """
 
     reader: bytes
 
 
 def reduce_aggregations(context: JoinContext) -> Node:
-    """Returns the plan with the semi joins that pay. The new nodes do not state their columns yet."""
+    """Returns the plan with semi joins added where they pay off. The caller must run ``state_columns()`` on it."""
     rebuilt: dict[bytes, Node] = {}
     for position, node in enumerate(context.nodes):
         rebuilt[node.digest] = node.reading(tuple([rebuilt[source.digest] for source in node.inputs]))
@@ -75,9 +76,11 @@ def reduce_aggregations(context: JoinContext) -> Node:
             reducible = find_reducible(node.inputs[side], _keys_of(node, side), context)
             if reducible is None:
                 continue
-            # The groups come in another order, which an ordered join shows if several have one key.
-            is_hidden = node.digest in context.hidden or set(reducible.keys.values()).issuperset(reducible.groups.by)
-            key = _most_selective_key(node, side, reducible, context.estimator) if is_hidden else None
+            # The groups will arrive in a different order, which an ordered join exposes if several share a join key.
+            is_order_safe = node.digest in context.hidden or set(reducible.keys.values()).issuperset(
+                reducible.groups.by
+            )
+            key = _most_selective_key(node, side, reducible, context.estimator) if is_order_safe else None
             if key is not None:
                 rebuilt[node.digest] = _reduced(node, side, reducible, key, position, rebuilt)
                 break
@@ -85,7 +88,7 @@ def reduce_aggregations(context: JoinContext) -> Node:
 
 
 def find_reducible(rows: Node, keys: Iterable[str], context: JoinContext) -> Reducible | None:
-    """Returns the aggregation from which an input of a join comes, if nobody can tell that it gets fewer groups."""
+    """Returns the aggregation behind a join input if dropping unmatched groups is unobservable, otherwise None."""
     names = {key: key for key in keys}
     steps: list[Node] = []
     while isinstance(rows, nodes.Where | nodes.Select) and not context.is_shared(rows) and len(steps) < STEPS_MAX:
@@ -108,26 +111,26 @@ def _has_plain_input(groups: nodes.GroupBy, context: JoinContext) -> bool:
 
     An aggregation leaves out the columns that it does not use, and skips the rows on which its steps fail.
     """
-    needed = set(columns_used(groups.by, groups.aggregates))
-    columns = [column for column in columns_of(groups.input) or () if column.name in needed]
-    if len(columns) < len(needed) or not can_materialize(columns):
+    needed_names = set(columns_used(groups.by, groups.aggregates))
+    columns = [column for column in columns_of(groups.input) or () if column.name in needed_names]
+    if len(columns) < len(needed_names) or not can_materialize(columns):
         return False
     rows = groups.input
     has_unused = False
     for _ in range(STEPS_MAX):
         if isinstance(rows, nodes.Table):
-            is_flat = needed.issubset(column.name for column in rows.columns)
+            is_flat = needed_names.issubset(column.name for column in rows.columns)
             return is_flat and (isinstance(rows.form, Columnar) or not has_unused)
         if not isinstance(rows, nodes.Where | nodes.Select):
             return isinstance(rows, nodes.Join | nodes.GroupBy)
         if not context.is_pure(rows):
             return False
         if isinstance(rows, nodes.Where):
-            needed.update(columns_in(rows.condition))
+            needed_names.update(columns_in(rows.condition))
         else:
-            computed = dict(rows.columns)
-            has_unused |= not needed.issuperset(computed)
-            needed = needed.difference(computed).union(*map(columns_in, computed.values()))
+            expressions = dict(rows.columns)
+            has_unused |= not needed_names.issuperset(expressions)
+            needed_names = needed_names.difference(expressions).union(*map(columns_in, expressions.values()))
         rows = rows.input
     return False
 
@@ -143,28 +146,31 @@ def _keys_of(join: nodes.Join, side: int) -> tuple[str, ...]:
 def _most_selective_key(
     join: nodes.Join, side: int, reducible: Reducible, estimator: Estimator
 ) -> tuple[str, str] | None:
-    """Returns a key in the aggregation's input and in the join's other side; None if none leaves out enough.
+    """Returns the most selective join key as ``(name in the aggregation's input, name on the other side)``.
 
-    It is a single one, because a scan can test only that before it decodes the other columns.
+    Returns None if no key removes enough groups. Only one key is used, because a scan can test only one before it
+    decodes the other columns.
     """
     other = join.inputs[1 - side]
-    grouped = reducible.groups.input
-    grouped_rows = estimator.rows(grouped)
+    group_input = reducible.groups.input
+    grouped_rows = estimator.rows(group_input)
     other_rows = estimator.rows(other)
     if grouped_rows is None or other_rows is None or grouped_rows < ROWS_MIN or other_rows > SHARE_MAX * grouped_rows:
         return None
     if not has_all_columns(other) or not can_materialize(columns_of(other) or ()):
         return None
-    own_types = _types_of(grouped)
+    group_types = _types_of(group_input)
     other_types = _types_of(other)
     shares = {}
-    for own_key, other_key in zip(_keys_of(join, side), _keys_of(join, 1 - side), strict=True):
-        name = reducible.keys.get(own_key)
-        if name is not None and own_types[name] == other_types.get(other_key):
-            partners = estimator.values(other, other_key)
+    for group_key, other_key in zip(_keys_of(join, side), _keys_of(join, 1 - side), strict=True):
+        name = reducible.keys.get(group_key)
+        if name is not None and group_types[name] == other_types.get(other_key):
+            other_estimate = estimator.values(other, other_key)
             # Sparse keys have far fewer values than their range suggests, which the domain of the other side shows.
-            domain = estimator.values(grouped, name).domain
-            shares[name, other_key] = partners.distinct / min(domain, max(partners.domain, domain / SPARSENESS_MAX))
+            domain = estimator.values(group_input, name).domain
+            shares[name, other_key] = other_estimate.distinct / min(
+                domain, max(other_estimate.domain, domain / SPARSENESS_MAX)
+            )
     best = min(shares, key=shares.__getitem__, default=None)
     return best if best is not None and shares[best] <= SHARE_MAX else None
 
@@ -172,37 +178,42 @@ def _most_selective_key(
 def _reduced(
     join: nodes.Join, side: int, reducible: Reducible, key: tuple[str, str], position: int, rebuilt: dict[bytes, Node]
 ) -> Node:
-    """Returns a join whose aggregation is behind a semi join. ``position`` is that of the join in its plan."""
-    own_key, other_key = key
+    """Returns the join with a semi join inserted below the aggregation on input ``side``.
+
+    ``position`` is the join's index in the plan, used to make a column name unique.
+    """
+    group_key, other_key = key
     groups = reducible.groups
     # A projection with two readers is stored. A table alone would be scanned twice.
     other = _projected(rebuilt[join.inputs[1 - side].digest], None)
-    used = list(columns_used(groups.by, groups.aggregates))
-    grouped = _projected(_with_own_scan(rebuilt[groups.input.digest], used, groups.digest), used)
-    # With equal keys, two of these joins would share the shuffle of a table, and its scan.
-    copy = unused_name(f"{own_key} {position}", used)
-    keyed = nodes.Select(grouped, ((copy, Col(own_key)),), keeps=True)
-    wanted = nodes.Join(keyed, _projected(other, [other_key]), (copy,), (other_key,), "semi", is_unordered=True)
-    fewer = nodes.on_top_of(replace(groups, input=wanted, columns=()), reducible.steps)
-    return join.reading((other, fewer) if side else (fewer, other))
+    used_names = list(columns_used(groups.by, groups.aggregates))
+    group_input = _projected(_with_own_scan(rebuilt[groups.input.digest], used_names, groups.digest), used_names)
+    # Use a unique key name. Otherwise two such semi joins would share a table's shuffle, and with it the scan.
+    key_copy = unused_name(f"{group_key} {position}", used_names)
+    keyed = nodes.Select(group_input, ((key_copy, Col(group_key)),), keeps=True)
+    matching_rows = nodes.Join(
+        keyed, _projected(other, [other_key]), (key_copy,), (other_key,), "semi", is_unordered=True
+    )
+    reduced_groups = nodes.on_top_of(replace(groups, input=matching_rows, columns=()), reducible.steps)
+    return join.reading((other, reduced_groups) if side else (reduced_groups, other))
 
 
-def _with_own_scan(rows: Node, used: Sequence[str], reader: bytes) -> Node:
-    """Returns the same rows, which have at least the used columns, and share no step on a table with other nodes."""
+def _with_own_scan(rows: Node, used_names: Sequence[str], reader: bytes) -> Node:
+    """Returns an equivalent plan, with at least ``used_names``, whose steps on a table no other node shares."""
     steps = []
-    named = set(used)
+    needed_names = set(used_names)
     below = rows
     while isinstance(below, nodes.Where | nodes.Select):
-        named.update(*map(columns_in, expressions_of(below)))
+        needed_names.update(*map(columns_in, expressions_of(below)))
         steps.append(below)
         below = below.input
     if not isinstance(below, nodes.Table):
         return rows
-    columns = [(column.name, Col(column.name)) for column in below.columns if column.name in named]
+    columns = [(column.name, Col(column.name)) for column in below.columns if column.name in needed_names]
     return nodes.on_top_of(PrivateSelect(below, tuple(columns), reader=reader), steps)
 
 
 def _projected(rows: Node, names: Sequence[str] | None) -> Node:
-    """Returns some columns of rows, or all."""
+    """Returns a projection onto the columns ``names``, or onto all columns if that is None."""
     columns = [column.name for column in columns_of(rows) or () if names is None or column.name in names]
     return nodes.Select(rows, tuple([(name, Col(name)) for name in columns]))

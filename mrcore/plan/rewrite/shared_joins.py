@@ -1,7 +1,7 @@
 """Gives each reader of a large shared join its own copy, where that is cheaper than storing the joined rows.
 
-Neither the filters of one reader nor its further joins can move below rows that others read, too. A copy costs another
-scan of Parquet and the tables of the smaller inputs, but is planned as if its reader were the only one.
+One consumer's filters and later joins cannot move below rows that other consumers also read. A copy costs another
+Parquet scan and the hash tables of the smaller inputs, but is optimized as if its consumer were the only one.
 """
 
 from __future__ import annotations
@@ -19,33 +19,40 @@ from mrcore.plan.rewrite.join_context import expressions_of
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.rewrite.semi_join_reduction import PrivateSelect
 
-READERS_MAX = 3  # with more, as in a loop, the stored rows pay off
-NODES_MAX = 32  # of the tree that is copied, so that copies of copies stay small
-ROWS_MIN = 500_000  # fewer are stored in the time that the further stages take
-KEPT_SHARE_MIN = 0.5  # of the scanned rows; a more selective join saves its readers more than storing it costs
-BUILD_SHARE_MAX = 0.1  # of the scanned rows may be in the smaller tables, unless a filter is waiting to reach them
+READERS_MAX = 3  # with more consumers, as in a loop, storing the rows pays off
+NODES_MAX = 32  # the size limit of a copied tree, so that copies of copies stay small
+ROWS_MIN = 500_000  # storing fewer rows takes no longer than the added stages
+KEPT_SHARE_MIN = 0.5  # the join must keep this fraction of the scanned rows; a more selective join is worth storing
+# The smaller tables may hold this fraction of the scanned rows, or more if a consumer has a filter to push down.
+BUILD_SHARE_MAX = 0.1
 
 
 def copy_shared_joins(plan: Node) -> Node:
-    """Returns a bounded plan with the copies. Its filters must have been pushed down, and should be pushed again."""
+    """Returns a bounded plan with shared joins copied per consumer where that is cheaper.
+
+    Predicate pushdown must run before this rule, and should run again after it.
+    """
     plan_nodes = nodes.walk(plan)
     readers: dict[Node, list[Node]] = defaultdict(list)
     for node in plan_nodes:
         for source in node.inputs:
             readers[source].append(node)
     estimator = Estimator()
-    copied = {rows.digest for rows in readers if _is_cheaper_to_repeat(rows, readers[rows], estimator)}
-    if not copied:
+    digests_to_copy = {rows.digest for rows in readers if _is_cheaper_to_repeat(rows, readers[rows], estimator)}
+    if not digests_to_copy:
         return plan
-    copied &= nodes_with_hidden_order(plan_nodes)
+    digests_to_copy &= nodes_with_hidden_order(plan_nodes)
     rebuilt: dict[Node, Node] = {}
     for node in plan_nodes:
-        inputs = [_copy_for(node, rebuilt[rows]) if rows.digest in copied else rebuilt[rows] for rows in node.inputs]
+        inputs = [
+            _copy_for(node, rebuilt[rows]) if rows.digest in digests_to_copy else rebuilt[rows] for rows in node.inputs
+        ]
         rebuilt[node] = node.reading(tuple(inputs))
     return rebuilt[plan]
 
 
 def _is_cheaper_to_repeat(rows: Node, readers: list[Node], estimator: Estimator) -> bool:
+    """Whether running a shared join once per consumer is estimated to be cheaper than storing its rows."""
     if not 1 < len(readers) <= READERS_MAX or not isinstance(before_steps(rows), nodes.Join):
         return False
     tables = _scanned_tables(rows)
@@ -58,10 +65,10 @@ def _is_cheaper_to_repeat(rows: Node, readers: list[Node], estimator: Estimator)
 
 
 def _scanned_tables(rows: Node) -> list[nodes.Table]:
-    """Returns the tables of a small tree of joins and native steps on flat Parquet; none for other rows."""
+    """Returns the tables of a small tree of joins and native steps over flat Parquet, or ``[]`` for other plans."""
     tables = []
     visited = [rows]
-    for node in visited:  # which grows
+    for node in visited:  # breadth first: the list grows during the loop
         is_step = isinstance(node, nodes.Where | nodes.Select) and all(map(is_native, expressions_of(node)))
         if type(node) is nodes.Table and isinstance(node.form, Parquet) and not node.inner:
             tables.append(node)
@@ -72,6 +79,8 @@ def _scanned_tables(rows: Node) -> list[nodes.Table]:
 
 
 def _copy_for(reader: Node, rows: Node) -> Node:
+    """Returns a copy of the plan ``rows`` that is private to ``reader``, so that it is not merged with others."""
+
     def with_own_scan(node: Node) -> Node:
         if not isinstance(node, nodes.Table):
             return node

@@ -1,7 +1,7 @@
 """Computes several sums of one column plus constants from one sum: ``sum(x + c) = sum(x) + c * count(x)``.
 
-That holds for ints if nothing overflows, which the statistics of Parquet files must prove for both forms. The rule
-takes only scalar aggregates, because a projection behind groups would change their part files.
+This holds for ints if nothing overflows, which Parquet statistics must prove for both forms. The rule applies only to
+scalar aggregates, because a projection after a grouped aggregation would change its part files.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
 
-SUMS_MIN = 8  # of one column: for fewer, the stage that finishes the row costs more than it saves
+SUMS_MIN = 8  # per column; with fewer sums, the stage that finishes the row costs more than it saves
 
 
 def share_shifted_sums(plan: Node) -> Node:
-    """Returns a plan with typed expressions in which such sums are shared."""
+    """Returns a plan that derives many ``sum(x + c)`` from one sum and count of ``x``. Expressions must be typed."""
 
     def change(node: Node) -> Node:
         if isinstance(node, nodes.GroupBy) and not node.by and isinstance(node.input, nodes.Select):
@@ -42,6 +42,7 @@ def share_shifted_sums(plan: Node) -> Node:
 
 
 def _with_shared_sums(groups: nodes.GroupBy, select: nodes.Select) -> Node:
+    """Rewrites a scalar aggregation over ``select`` using ``sum(x + c) = sum(x) + c * count(x)``, where safe."""
     values = dict(select.columns)
     shifts = {
         aggregate.name: shift
@@ -50,22 +51,24 @@ def _with_shared_sums(groups: nodes.GroupBy, select: nodes.Select) -> Node:
     }
     uses = Counter(column for column, _ in shifts.values())
     largest = max([abs(constant) for _, constant in shifts.values()], default=0)
-    shared = [column for column in uses if uses[column] >= SUMS_MIN and _cannot_overflow(select.input, column, largest)]
-    if not shared:
+    shared_columns = [
+        column for column in uses if uses[column] >= SUMS_MIN and _cannot_overflow(select.input, column, largest)
+    ]
+    if not shared_columns:
         return groups
 
-    taken = {*(schema_of(select) or ()), *[aggregate.name for aggregate in groups.aggregates]}
-    copies = {column: unused_name(f"shared {number}", taken) for number, column in enumerate(shared)}
-    sums = {column: unused_name(f"sum of {copy}", taken) for column, copy in copies.items()}
-    counts = {column: unused_name(f"count of {copy}", taken) for column, copy in copies.items()}
+    reserved_names = {*(schema_of(select) or ()), *[aggregate.name for aggregate in groups.aggregates]}
+    copies = {column: unused_name(f"shared {number}", reserved_names) for number, column in enumerate(shared_columns)}
+    sums = {column: unused_name(f"sum of {copy}", reserved_names) for column, copy in copies.items()}
+    counts = {column: unused_name(f"count of {copy}", reserved_names) for column, copy in copies.items()}
     aggregates = [RowAggregate(sums[column], "sum", copy) for column, copy in copies.items()]
     aggregates += [RowAggregate(counts[column], "count", copy) for column, copy in copies.items()]
     results: list[tuple[str, Expression]] = []
     for aggregate in groups.aggregates:
         column, constant = shifts.get(aggregate.name, ("", 0))
         if column in copies:  # without values the sum is null, and so is the result
-            added = Call("multiply", (Col(counts[column]), Lit(constant)))
-            results.append((aggregate.name, Call("add", (Col(sums[column]), added))))
+            total_shift = Call("multiply", (Col(counts[column]), Lit(constant)))
+            results.append((aggregate.name, Call("add", (Col(sums[column]), total_shift))))
         else:
             aggregates.append(aggregate)
             results.append((aggregate.name, Col(aggregate.name)))
@@ -76,7 +79,7 @@ def _with_shared_sums(groups: nodes.GroupBy, select: nodes.Select) -> Node:
 
 
 def _as_shift(value: Expression | None) -> tuple[str, int] | None:
-    """Returns the column and the constant of their sum or difference; None for any other expression."""
+    """Returns ``(x, c)`` for ``x + c`` and ``(x, -c)`` for ``x - c``, with an int literal ``c``; otherwise None."""
     match value:
         case Call("add", (Col(name), Lit(constant, "")) | (Lit(constant, ""), Col(name))) if type(constant) is int:
             return name, constant
@@ -86,7 +89,7 @@ def _as_shift(value: Expression | None) -> tuple[str, int] | None:
 
 
 def _cannot_overflow(rows: Node, name: str, constant: int) -> bool:
-    """Whether a column has ints whose sum fits, also if a constant of this size is added to each."""
+    """Whether the sum of an int column provably fits in int64, even with each value shifted by up to ``constant``."""
     schema = schema_of(rows)
     if schema is None or name not in schema or schema[name].type != "int":
         return False

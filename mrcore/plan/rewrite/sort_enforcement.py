@@ -1,11 +1,13 @@
-"""Removes the sorts that no result needs, and makes the others reach the steps that depend on them.
+"""Removes the sorts that no result needs, and ensures that the others reach the steps that depend on them.
 
-The rule compares what each node requires with what its inputs deliver (:mod:`mrcore.plan.ordering`):
+The rule compares the order that each node requires with the order that its inputs deliver
+(:mod:`mrcore.plan.ordering`):
 
-- A sort is removed if nothing shows its order, or if its input is in that order already. So is ``maintain_order``
-  of a join whose order nothing shows.
-- A shuffle reads the partitions of an earlier one in any repeatable order. If its result shows that order, and the
-  program has sorted its input, :class:`~mrcore.plan.nodes.SortedRows` is inserted, which requires the logical order.
+- A sort is removed if no result depends on its order, or if its input is already in that order. A join's
+  ``maintain_order`` is likewise removed if no result depends on it.
+- A shuffle may read the partitions of an earlier shuffle in any repeatable order. If its result depends on that order
+  and the program has sorted its input, :class:`~mrcore.plan.nodes.SortedRows` is inserted, which forces the logical
+  order.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def enforce_orders(plan: Node) -> Node:
-    """Returns the plan with just the sorts that its results need. Its nodes must state their columns."""
+    """Returns the plan with exactly the sorts that its results need. Must run after ``state_columns()``."""
     plan_nodes = nodes.walk(plan)
     required = required_orders(plan_nodes)
     redundant = _sorts_of_sorted_rows(plan_nodes)
@@ -39,21 +41,21 @@ def enforce_orders(plan: Node) -> Node:
             rebuilt[node.digest] = replace(node, left=inputs[0], right=inputs[1], maintain_order="")
             continue
         if shows_arrival_order(node) or (isinstance(node, nodes.Join) and not node.maintain_order):
-            of_inputs = required_of_inputs(node, required[node.digest])
+            input_orders = required_of_inputs(node, required[node.digest])
             inputs = [
-                _stored_in_order(rows) if of_input is Required.ARRIVAL else rows
-                for rows, of_input in zip(inputs, of_inputs, strict=True)
+                _stored_in_order(rows) if input_order is Required.ARRIVAL else rows
+                for rows, input_order in zip(inputs, input_orders, strict=True)
             ]
         rebuilt[node.digest] = node.reading(tuple(inputs))
     return rebuilt[plan.digest]
 
 
 def _stored_in_order(elements: Node) -> Node:
-    """Returns the same elements, which a stage leaves in order if the program has sorted them."""
+    """Returns the plan with a checkpoint that preserves the program's sort order, if it needs one."""
     ordering = delivered_order(elements)
     if not ordering.is_explicit or ordering.is_stored:
         return elements
-    # Rows are stored before a function makes other elements of them, because column files are faster than pickles.
+    # Store the rows before a user function turns them into objects, because column files are faster than pickles.
     functions = []
     while isinstance(elements, nodes.Apply):
         functions.append(elements)
@@ -63,7 +65,7 @@ def _stored_in_order(elements: Node) -> Node:
 
 
 def _sorts_of_sorted_rows(plan_nodes: Sequence[Node]) -> set[bytes]:
-    """Returns the digests of the sorts whose input has their order, and reaches an end that takes it in that order."""
+    """Returns the digests of redundant sorts: the input is already sorted, and a sink reads it all in order."""
     readers = Counter(source.digest for node in plan_nodes for source in node.inputs)
 
     def below_row_steps(rows: Node) -> Node | None:
@@ -80,13 +82,13 @@ def _sorts_of_sorted_rows(plan_nodes: Sequence[Node]) -> set[bytes]:
         ordering = delivered_order(sort.input)
         groups = below_row_steps(sort.input)
         is_sorted = ordering.is_unique and sort.by[: len(ordering.by)] == ordering.by
-        if is_sorted and groups is not None and is_native(groups):  # Python's keys of mixed types have another order
+        if is_sorted and groups is not None and is_native(groups):  # Python orders keys of mixed types differently
             redundant.add(sort.digest)
     return redundant
 
 
 def _takes_all_in_order(node: Node) -> bool:
-    """Whether an end reads all rows in their logical order."""
+    """Whether a node is an action or sink that reads all rows in logical order."""
     if isinstance(node, nodes.Write):
         return node.single
     return isinstance(node, nodes.Collect) and node.limit is None

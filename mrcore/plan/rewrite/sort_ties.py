@@ -1,9 +1,9 @@
-"""Frees the joins below a sort from keeping their order, by giving the sort further keys that break all ties.
+"""Adds tie-breaking keys to a sort, so that the joins below it need not preserve any order.
 
-A sort is stable, so its ties show the order of the joins below it: by key, then by left row, then by right row. To
-deliver that order, each join would have to sort its rows, and none could move. Instead the rows carry the values that
-define it: the keys of joins and groups, and the position of each row in its files. The joins can then be reordered and
-broadcast like those before a sum.
+A sort is stable, so its ties expose the order of the joins below it: by key, then by left row, then by right row. To
+deliver that order, every join would have to sort its rows, and none could be reordered. Instead, the rows carry the
+values that define the order: the keys of joins and aggregations, and each row's position in its files. The joins can
+then be reordered and broadcast, like joins that feed a sum.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-VISITS_MAX = 96  # of nodes below one sort. It bounds the new keys, which double with each join of rows with themselves.
+VISITS_MAX = 96  # nodes visited below one sort; bounds the number of new keys, which doubles with each self-join
 
 
 def break_sort_ties(plan: Node) -> Node:
-    """Returns a bounded plan with the longer sort keys. Its nodes must not state their columns yet."""
-    if isinstance(plan, nodes.Ends):  # each end writes the same bytes as if it ran alone
+    """Returns a bounded plan with tie-breaking keys added to its sorts. Must run before ``state_columns()``."""
+    if isinstance(plan, nodes.Ends):  # each sink must write the same bytes as if it ran alone
         return plan.reading(tuple(map(break_sort_ties, plan.inputs)))
     plan_nodes = nodes.walk(plan)
     required = required_orders(plan_nodes)
     rebuilt: dict[Node, Node] = {}
     for node in plan_nodes:
         new = node.reading(tuple([rebuilt[source] for source in node.inputs]))
-        # A sort into part files stays, because its key also chooses the file of each row.
+        # Leave a sort into part files unchanged, because its key also determines the file of each row.
         if type(new) is nodes.Order and required[node.digest] >= Required.ARRIVAL:
             new = _without_ties(new)
         rebuilt[node] = new
@@ -48,6 +48,7 @@ def break_sort_ties(plan: Node) -> Node:
 
 
 def _without_ties(sort: nodes.Order) -> Node:
+    """Returns the sort with temporary tie-breaking keys, or unchanged if the rule does not apply."""
     ordered = _nodes_to_free(sort.input)
     if not ordered:
         return sort
@@ -56,9 +57,9 @@ def _without_ties(sort: nodes.Order) -> Node:
 
 
 def _nodes_to_free(rows: Node) -> list[Node]:
-    """Returns the nodes that decide the order of some rows; none if the rule cannot apply, or does not pay."""
+    """Returns the nodes that determine the order of ``rows``, or ``[]`` if the rule cannot apply or does not pay."""
     visited = [rows]
-    for node in visited:  # which grows
+    for node in visited:  # breadth first: the list grows during the loop
         inputs = _ordered_inputs(node)
         if inputs is None or len(visited) > VISITS_MAX:
             return []
@@ -69,7 +70,7 @@ def _nodes_to_free(rows: Node) -> list[Node]:
 
 
 def _ordered_inputs(node: Node) -> Sequence[Node] | None:
-    """Returns the inputs whose order shows in that of a node; None if columns cannot express its order."""
+    """Returns the inputs whose order affects the node's order, or None if columns cannot express that order."""
     match node:
         case nodes.Table() if _has_positions(node):
             return ()
@@ -85,26 +86,27 @@ def _ordered_inputs(node: Node) -> Sequence[Node] | None:
 
 
 def _has_positions(table: nodes.Table) -> bool:
-    """Whether its reader can add the position of each row."""
-    is_of_files = type(table) is nodes.Table and getattr(table.paths, "messages", None) is None
+    """Whether the table's reader can add the position of each row as a column."""
+    reads_files = type(table) is nodes.Table and getattr(table.paths, "messages", None) is None
     fits = table.size is not None and table.size < 1 << POSITION_BITS
-    return is_of_files and fits and isinstance(table.form, Csv | Columnar)
+    return reads_files and fits and isinstance(table.form, Csv | Columnar)
 
 
 def _is_plain(rows: Node) -> bool:
+    """Whether all columns are known and can be stored in column files."""
     columns = columns_of(rows)
     return columns is not None and has_all_columns(rows) and can_materialize(columns)
 
 
 def _has_plain_sides(join: nodes.Join) -> bool:
-    """Whether native code joins the inputs, and sorts their keys as it would sort the left ones alone."""
+    """Whether the join runs natively and has equal key types, so that it sorts like its left keys alone."""
     left, right = [{column.name: column.type for column in columns_of(side) or ()} for side in join.inputs]
     has_equal_types = list(map(left.get, join.left_on)) == list(map(right.get, join.right_on))
     return has_equal_types and all(map(_is_plain, join.inputs))
 
 
 def _sort_key_of(node: nodes.Join | nodes.GroupBy | nodes.Best) -> Sequence[Expression]:
-    """Returns the values by which the shuffle of a node sorts. To a join, all keys that have a null are one key."""
+    """Returns the expressions by which a node's shuffle sorts. A join treats all keys containing a null as equal."""
     keys = list(map(Col, node.left_on if isinstance(node, nodes.Join) else node.by))
     if not isinstance(node, nodes.Join) or node.how not in ("left", "anti") or len(keys) == 1:
         return keys
@@ -113,21 +115,22 @@ def _sort_key_of(node: nodes.Join | nodes.GroupBy | nodes.Best) -> Sequence[Expr
 
 
 class _Keyed(NamedTuple):
-    """Rows with further columns, by which a sort restores their logical order."""
+    """A plan with extra columns ``keys``, such that sorting by them restores its logical order."""
 
     rows: Node
     keys: tuple[str, ...]
 
 
 class _Rewriter:
-    """Adds these columns to the nodes that :func:`_nodes_to_free` has found."""
+    """Adds tie-breaking columns to the nodes that :func:`_nodes_to_free` has found."""
 
     def __init__(self, ordered: list[Node]) -> None:
         self._ordered = set(ordered)
-        taken = {name for node in ordered for name in column_names(node)}
-        self._names = (unused_name(f"tie {number}", taken) for number in itertools.count(1))
+        reserved_names = {name for node in ordered for name in column_names(node)}
+        self._names = (unused_name(f"tie {number}", reserved_names) for number in itertools.count(1))
 
     def run(self, rows: Node) -> _Keyed:
+        """Returns the plan with tie-breaking columns added, and their names."""
         keyed: dict[Node, _Keyed] = {}
         unkeyed: dict[Node, Node] = {}  # for the readers that do not need the order
         for node in nodes.walk(rows):
@@ -136,13 +139,15 @@ class _Rewriter:
                 for index, source in enumerate(_ordered_inputs(node) or ()):
                     inputs[index] = keyed[source]
                 keyed[node] = self._with_keys(node, inputs)
-            if node in self._ordered and isinstance(before_steps(node), nodes.Join | nodes.Over):  # it still runs once
+            # Reuse the keyed version, so that the join still runs only once.
+            if node in self._ordered and isinstance(before_steps(node), nodes.Join | nodes.Over):
                 unkeyed[node] = selected(keyed[node].rows, column_names(node))
             else:
                 unkeyed[node] = node.reading(tuple([unkeyed[source] for source in node.inputs]))
         return keyed[rows]
 
     def _with_keys(self, node: Node, inputs: list[_Keyed]) -> _Keyed:
+        """Returns the node rewritten to pass its inputs' tie-breaking columns through, and to add its own."""
         if isinstance(node, nodes.Table):
             position = Column(next(self._names), "int", path=POSITION_PATH, in_path=True)
             return _Keyed(replace(node, columns=(*node.columns, position)), (position.name,))
@@ -161,6 +166,6 @@ class _Rewriter:
         return _Keyed(rows, keys)
 
     def _copied(self, rows: Node, values: Sequence[Expression]) -> _Keyed:
-        """Returns rows with copies of some values, which no later step can drop or overwrite."""
+        """Returns ``rows`` with ``values`` copied to new columns, which no later step can drop or overwrite."""
         copies = {next(self._names): value for value in values}
         return _Keyed(nodes.Select(rows, tuple(copies.items()), keeps=True) if copies else rows, tuple(copies))

@@ -1,8 +1,8 @@
-"""Gives the rows of a batch job the order that they have in a stream, for a sink that keeps the last row of each key.
+"""Orders the rows of a batch job as a stream would, for a sink that keeps the last row of each key.
 
-A batch job sorts a join by its key, and leaves the results of a keyed operator partition by partition. A stream keeps
-the order of its input in a join with a table, and emits the results of an operator in the order of its events. Windows
-have the same order in both. A step that streams lack, such as a sort, ends the rewrite: its order stays.
+A batch job sorts a join by its key, and outputs the results of a keyed operator partition by partition. A stream keeps
+its input order in a join with a table, and emits an operator's results in event order. Windows have the same order in
+both. The rewrite stops at a step that streams do not support, such as a sort, and keeps that step's order.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def in_stream_order(rows: nodes.Node) -> nodes.Node:
     if isinstance(rows, nodes.Union):
         rows = rows.reading(tuple([in_stream_order(branch) for branch in rows.branches]))
     elif isinstance(rows, nodes.Keyed) and isinstance(rows.step, IntervalJoin):
-        # A pair comes with the later of its two rows, whose time is no column of the result, so no sort can help.
+        # A pair is emitted with the later of its two rows. That time is not an output column, so sorting cannot help.
         rows = replace(rows, is_serial=True)
     elif isinstance(rows, nodes.Keyed):
         rows = nodes.Order(rows, ((EVENT_TIME, False), (ORDER, False)))
@@ -47,9 +47,10 @@ def in_stream_order(rows: nodes.Node) -> nodes.Node:
 
 
 def for_upsert(rows: nodes.Node) -> nodes.Node:
-    """Does the same for a writer that refuses keys of JSON outside the schema.
+    """Returns the plan in stream order, for a writer that rejects JSON keys outside the schema.
 
-    An ordered join of rows that may have such keys would run in Python, so they pass it packed into columns.
+    An ordered join of rows that may have such keys would run in Python, so the keys are packed into columns for the
+    join and checked afterwards.
     """
     steps = []
     base = rows
@@ -75,6 +76,7 @@ def for_upsert(rows: nodes.Node) -> nodes.Node:
 
 
 def _packed(rows: nodes.Node, number: int) -> nodes.Node:
+    """Returns a plan with any extra JSON keys packed into a text column, whose name ends with ``number``."""
     if may_have_more(rows):
         rows = nodes.Apply(
             rows, "map", KeysAsText((*(columns_of(rows) or ()), Column(f"{_OTHER_KEYS} {number}", "string")))
@@ -83,7 +85,7 @@ def _packed(rows: nodes.Node, number: int) -> nodes.Node:
 
 
 def _follows_first_input(node: nodes.Node) -> bool:
-    """Whether the order of a node's first input shows in the rows that a stream makes of it."""
+    """Whether, in a stream, a node's output depends on the order of its first input."""
     if isinstance(node, nodes.Join):
         return node.how in JOINS_IN_ORDER and node.maintain_order != "right"
     if isinstance(node, nodes.GroupBy):  # a window puts its own input in order

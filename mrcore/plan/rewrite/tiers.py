@@ -54,7 +54,7 @@ _MAKES_ROWS = Where | Select | Explode | Join | Order | Best | Union
 
 
 def choose_tiers(plan: Node, *, native: bool = True) -> Node:
-    """Returns a plan in which each node is one physical operator, or shapes the stages.
+    """Returns a plan in which each node is either one physical operator or a stage boundary.
 
     Args:
         native: if False, no stage is fused, and no join is a broadcast hash join.
@@ -106,9 +106,9 @@ def choose_tiers(plan: Node, *, native: bool = True) -> Node:
 
 
 def _materialize_shared(plan: Node) -> Node:
-    """Returns the plan in which rows with several readers are left in column files, and not as Python objects.
+    """Returns a plan that stores shared rows in column files instead of as Python objects.
 
-    So are those that go from a join or a sort into a union, first rows and numbered ones: all get a stage of their own.
+    This also applies to limits, row indexes, and joins or sorts that feed a union, since each gets its own stage.
     """
     nodes = walk(plan)
     readers = Counter(below.digest for node in nodes for below in node.inputs)
@@ -116,22 +116,30 @@ def _materialize_shared(plan: Node) -> Node:
     branches = [branch for node in nodes if isinstance(node, Union) and columns_of(node) for branch in node.branches]
     shared |= {branch.digest for branch in branches if isinstance(before_steps(branch), Join | Order | Best)}
     limits = {node.digest for node in nodes if isinstance(node, Limit | RowIndex)}
-    if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):  # event time needs the rows' files
+    # Event time must know each row's input file.
+    if not (shared or limits) or any(isinstance(node, Clocked) for node in nodes):
         return plan
     rebuilt: dict[bytes, Node] = {}
     for node in nodes:
         new = node.reading(tuple([rebuilt[child.digest] for child in node.inputs]))
-        is_left = (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
+        should_materialize = (
+            (node.digest in shared or node.digest in limits) and has_all_columns(node) and not _is_filtered(node)
+        )
         if isinstance(new, Limit | RowIndex) and not has_all_columns(node):
             new = _with_other_keys(new, node.inputs[0])
-        elif is_left and not isinstance(new, RowIndex) and (columns := columns_of(node)) and can_materialize(columns):
+        elif (
+            should_materialize
+            and not isinstance(new, RowIndex)
+            and (columns := columns_of(node))
+            and can_materialize(columns)
+        ):
             new = Limit(new.input, new.limit, columns) if isinstance(new, Limit) else Materialized(new, columns)
         rebuilt[node.digest] = new
     return rebuilt[plan.digest]
 
 
 def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
-    """Returns a step on rows of JSON lines that carries their keys outside the schema in one more column."""
+    """Returns a limit or row index over JSON rows that carries their extra keys in an additional column."""
     columns = columns_of(rows)
     is_scanned = isinstance(before_steps(rows), Table) if isinstance(node, Limit) else not _is_filtered(rows)
     if not (columns and is_scanned and can_materialize(columns)):
@@ -146,11 +154,11 @@ def _with_other_keys(node: Limit | RowIndex, rows: Node) -> Node:
 
 @cached_in_nodes()
 def _is_filtered(node: Node) -> bool:
-    """Whether a Python function has had the rows, and may have changed them."""
+    """Whether the rows have passed through a Python function, which may have modified them."""
     if isinstance(node, Apply):
         from mrcore.engine.functions.known_columns import KnownColumns
         from mrcore.engine.functions.other_keys import KeysAsText
 
-        if not isinstance(node.code, KnownColumns | KeysAsText):  # which only drop or pack other keys
+        if not isinstance(node.code, KnownColumns | KeysAsText):  # these two only drop or pack extra JSON keys
             return not getattr(node.code, "is_implied", False)
     return isinstance(node, SortBy) or (not isinstance(node, GroupBy) and any(map(_is_filtered, node.inputs)))

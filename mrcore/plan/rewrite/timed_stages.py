@@ -1,6 +1,7 @@
-"""Leaves rows in column files where steps on event time meet a join, a union or another operator.
+"""Materializes rows between event-time steps and a join, union or other operator.
 
-The kernels take such steps only directly behind a scan. Without these files, the whole stage would run in Python.
+The kernels run event-time steps only directly after a scan. Without these column files, the whole stage would run in
+Python.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def materialize_around_times(plan: Node) -> Node:
-    """Returns the plan with such files before the joins of rows that have times, and before windows behind joins."""
+    """Returns a plan that materializes rows with event times before a join, and joined rows before a window."""
 
     def change(node: Node) -> Node:
         if isinstance(node, nodes.Join) and isinstance(before_steps(node.left), nodes.Clocked):
@@ -39,6 +40,7 @@ def materialize_around_times(plan: Node) -> Node:
 
 
 def _windows_of_files(groups: nodes.GroupBy) -> Node:
+    """Returns a windowed aggregation whose input, if a union or shuffled join, is materialized where possible."""
     steps: list[Node] = [groups.input]
     below = groups.input.inputs[0]
     while before_steps(below) not in (None, below) or isinstance(below, nodes.Clocked):
@@ -46,7 +48,7 @@ def _windows_of_files(groups: nodes.GroupBy) -> Node:
         below = below.inputs[0]
     schema = schema_of(below)
     if schema is not None and not all(field.optional for field in schema.inner):
-        return groups  # only Python finds the fields of JSON objects by name, and column files have none
+        return groups  # only Python can look up nested JSON fields by name, and column files have none
     has_times = TIMES[0] in (schema or ())
     is_shuffled = isinstance(below, nodes.Join) and not below.held
     if (has_times and isinstance(below, nodes.Union)) or (is_shuffled and (has_times or not _shows_order(groups))):
@@ -55,6 +57,7 @@ def _windows_of_files(groups: nodes.GroupBy) -> Node:
 
 
 def _sessions_of_files(groups: nodes.GroupBy) -> Node:
+    """Returns a session aggregation that runs natively on materialized input, or the node itself if it cannot."""
     sessions = groups.input
     assert isinstance(sessions, nodes.InSessions)
     rows = _materialized(sessions.input)
@@ -66,7 +69,7 @@ def _sessions_of_files(groups: nodes.GroupBy) -> Node:
 
 
 def _without_other_keys(rows: Node) -> Node:
-    """Returns a join of JSON without the keys that no column has, which groups cannot read."""
+    """Returns a join with extra JSON keys dropped from its inputs, since an aggregation cannot read them."""
     if not isinstance(rows, nodes.Join):
         return rows
     join = rows.reading(tuple(map(known_only, rows.inputs)))
@@ -74,10 +77,12 @@ def _without_other_keys(rows: Node) -> Node:
 
 
 def _shows_order(groups: nodes.GroupBy) -> bool:
+    """Whether any aggregate depends on the order of its input."""
     return any(aggregate.definition.is_order_sensitive for aggregate in groups.aggregates)
 
 
 def _materialized(rows: Node) -> Node:
+    """Returns the plan materialized in column files, or unchanged if they cannot hold its rows."""
     columns = columns_of(rows)
-    is_left = columns is not None and has_all_columns(rows) and can_materialize(columns)
-    return nodes.Materialized(rows, columns) if is_left and columns is not None else rows
+    is_storable = columns is not None and has_all_columns(rows) and can_materialize(columns)
+    return nodes.Materialized(rows, columns) if is_storable and columns is not None else rows

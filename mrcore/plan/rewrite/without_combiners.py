@@ -1,4 +1,4 @@
-"""Has map tasks shuffle all their values, for ``mrcore run --combiner off``, which shows what a combiner is worth."""
+"""Disables combiners for ``mrcore run --combiner off``, which lets users measure how much a combiner saves."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Late:
-    """An aggregate that stores values as they are, and folds them only for its result."""
+    """Wraps an aggregate so that it keeps all values, and folds them only when the result is computed."""
 
     native = None
     ones = False
@@ -29,7 +29,7 @@ class Late:
         return values
 
     def result(self, stored: Iterable[Any], /) -> Any:
-        """Returns what the aggregate makes of all values of a key."""
+        """Returns the wrapped aggregate's result for all values of a key."""
         return self._aggregate.result(self._aggregate.fold(stored))
 
     def __repr__(self) -> str:
