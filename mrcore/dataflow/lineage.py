@@ -69,8 +69,7 @@ class Call:
         return value
 
     def retry(self, error: MrcoreError, then: Callable[[Any], Any] | None = None) -> Any:
-        """Replays a failed call with wider column types and returns its result, or raises ``error`` if that cannot
-        help.
+        """Replays a failed call with wider types and returns its result. Raises ``error`` if that cannot help.
 
         Args:
             then: applied to the result of the replay. It runs the job when the call only plans it.

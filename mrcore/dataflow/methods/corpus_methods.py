@@ -248,8 +248,8 @@ class CorpusMethods:
 
         Args:
             model: a function, or a class that each worker instantiates once. It is called with a list of texts, and
-                returns a number, a dict or None for each text. It must be deterministic. If it is annotated with ``->
-                list[float]``, the new column has that type for later steps.
+                returns a number, a dict or None for each text. It must be deterministic. If it has the return
+                annotation ``list[float]``, the new column has that type for later steps.
             args: the arguments of the class, or the function's extra arguments after the texts. Files that they name
                 are part of the job's identity.
             column: add the score under this name. Without ``min`` and ``max``, the default is ``score``.
