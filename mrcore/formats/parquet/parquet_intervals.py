@@ -5,8 +5,8 @@
     stored := months:u32 days:u32 milliseconds:u32                      little-endian
     text   := [N year(s)] [N month(s)] [N day(s)] [HH:MM:SS[.fff]]      as DuckDB prints it, and PostgreSQL reads it
 
-Between reader and writer an interval is its text, in the type :func:`mrcore.formats.arrow.arrow_types.interval_type`.
-The writer gives pyarrow the bytes, and then adds the annotation to the footer that pyarrow has made.
+Inside the engine, an interval is text with the type :func:`mrcore.formats.arrow.arrow_types.interval_type`. The writer
+passes the raw bytes to pyarrow, and then adds the INTERVAL annotation to the footer that pyarrow wrote.
 """
 
 from __future__ import annotations
@@ -25,21 +25,22 @@ from mrcore.kernels.formats.thrift import INT, STRUCTS, read_struct
 
 _STORED = struct.Struct("<III")
 _TEXT = r"(?:(\d+) years? ?)?(?:(\d+) months? ?)?(?:(\d+) days? ?)?(?:(\d+):(\d\d):(\d\d)(?:\.(\d{1,3}))?)?"
-_ANNOTATION = bytes([0x25, CONVERTED_INTERVAL << 1])  # converted_type, an i32 two ids behind the name of an element
+# The field converted_type of a SchemaElement: an i32 whose id is two more than that of the name.
+_ANNOTATION = bytes([0x25, CONVERTED_INTERVAL << 1])
 
 
 def interval_texts(stored: Any) -> Any:
-    """Returns the intervals of an array of 12 bytes each."""
+    """Converts an array of 12-byte Parquet intervals to their text form."""
     arrow = import_pyarrow()
     texts = [None if value is None else _text_of(*_STORED.unpack(value)) for value in stored.to_pylist()]
     return arrow.ExtensionArray.from_storage(interval_type(), arrow.array(texts, arrow.string()))
 
 
 def interval_bytes(intervals: Any) -> Any:
-    """Reverses :func:`interval_texts`.
+    """Converts an array of interval texts to Parquet's 12-byte form.
 
     Raises:
-        BadRecordError: a function has put another text in the place of an interval.
+        BadRecordError: a user function replaced an interval with text that is not an interval.
     """
     arrow = import_pyarrow()
     texts = intervals.storage.to_pylist()
@@ -48,6 +49,7 @@ def interval_bytes(intervals: Any) -> Any:
 
 
 def _text_of(months: int, days: int, milliseconds: int) -> str:
+    """Formats an interval, as in ``1 year 2 months 3 days 04:05:06.007``."""
     counts = {"year": months // 12, "month": months % 12, "day": days}
     parts = [f"{count} {unit}{'' if count == 1 else 's'}" for unit, count in counts.items() if count]
     if milliseconds or not parts:
@@ -58,6 +60,7 @@ def _text_of(months: int, days: int, milliseconds: int) -> str:
 
 
 def _bytes_of(text: str) -> bytes:
+    """Parses an interval into Parquet's 12 bytes. Raises ``BadRecordError`` if it is invalid or too large."""
     if match := re.fullmatch(_TEXT, text):
         years, months, days, hours, minutes, seconds = [int(number or 0) for number in match.groups()[:6]]
         milliseconds = ((hours * 60 + minutes) * 60 + seconds) * 1000 + int((match[7] or "").ljust(3, "0"))
@@ -69,14 +72,14 @@ def _bytes_of(text: str) -> bytes:
 
 
 def parquet_writer(file: Any, schema: Any, options: dict[str, Any]) -> Any:
-    """Returns pyarrow's ``ParquetWriter`` with some options, or a stand-in for it if the schema has intervals."""
+    """Returns a pyarrow ``ParquetWriter``, or a wrapper around one if the schema has intervals."""
     if any(kind == interval_type() for _, kind in leaf_types(schema)):
         return _IntervalWriter(file, schema, options)
     return import_pyarrow().parquet.ParquetWriter(file, schema, **options)
 
 
 class _HeldEnd:
-    """A file that passes its bytes on until it is told to hold them."""
+    """A file wrapper that forwards writes until ``held`` is set, and then buffers them to capture the footer."""
 
     closed = False
 
@@ -95,7 +98,7 @@ class _HeldEnd:
 
 
 class _IntervalWriter:
-    """Has the methods of pyarrow's ``ParquetWriter`` that mrcore calls."""
+    """Wraps pyarrow's ``ParquetWriter`` to write INTERVAL columns. It has only the methods that mrcore calls."""
 
     def __init__(self, file: Any, schema: Any, options: dict[str, Any]) -> None:
         arrow = import_pyarrow()
@@ -118,30 +121,32 @@ class _IntervalWriter:
         self._writer.write_table(import_pyarrow().Table.from_batches(batches, self._schema), row_group_size)
 
     def close(self) -> None:
+        """Captures the footer that pyarrow writes, adds the INTERVAL annotations, and writes it to the file."""
         if self._end.held is not None:
             return
-        held = bytearray()
-        self._end.held = held
+        tail = bytearray()
+        self._end.held = tail
         self._writer.close()
-        footer_start = len(held) - 8 - int.from_bytes(held[-8:-4], "little")
-        footer = self._annotated(bytes(held[footer_start:-8]))
-        self._file.write(bytes(held[:footer_start] + footer + len(footer).to_bytes(4, "little") + held[-4:]))
+        footer_start = len(tail) - 8 - int.from_bytes(tail[-8:-4], "little")
+        footer = self._annotated(bytes(tail[footer_start:-8]))
+        self._file.write(bytes(tail[:footer_start] + footer + len(footer).to_bytes(4, "little") + tail[-4:]))
 
     def _annotated(self, footer: bytes) -> bytes:
+        """Returns the footer with the INTERVAL annotation added to the schema element of each interval column."""
         offsets = read_struct(footer, 0, (None, STRUCTS))[0][1]
         elements = [footer[start:stop] for start, stop in itertools.pairwise(offsets)]
-        leaves = [at for at, element in enumerate(elements) if read_struct(element, 0, (INT,))[0][0] is not None]
-        for at, is_interval in zip(leaves, self._is_interval, strict=True):
+        leaves = [index for index, element in enumerate(elements) if read_struct(element, 0, (INT,))[0][0] is not None]
+        for index, is_interval in zip(leaves, self._is_interval, strict=True):
             if is_interval:
-                elements[at] = _with_annotation(elements[at])
+                elements[index] = _with_annotation(elements[index])
         return footer[: offsets[0]] + b"".join(elements) + footer[offsets[-1] :]
 
 
 def _with_annotation(element: bytes) -> bytes:
-    """Returns the ``SchemaElement`` of bare bytes with the annotation. Only a field id may follow its name."""
+    """Adds the INTERVAL annotation to a serialized ``SchemaElement``, in which only a field id may follow the name."""
     field_id = read_struct(element, 0, (*[None] * 8, INT))[0][8]
     if field_id is None:
         return element[:-1] + _ANNOTATION + b"\0"
-    # A field's header has the distance to the id before it: from the name that was 5, from the annotation it is 3.
-    header_at = len(element) - 2 - max(1, -(-((field_id << 1) ^ (field_id >> 31)).bit_length() // 7))
-    return element[:header_at] + _ANNOTATION + b"\x35" + element[header_at + 1 :]
+    # A Thrift field header holds the delta from the previous id: 5 after the name, but 3 after the annotation.
+    header_offset = len(element) - 2 - max(1, -(-((field_id << 1) ^ (field_id >> 31)).bit_length() // 7))
+    return element[:header_offset] + _ANNOTATION + b"\x35" + element[header_offset + 1 :]

@@ -1,8 +1,8 @@
 """Derives the types of a Parquet file's columns from its footer, exactly as pyarrow does, but without loading it.
 
 A type follows from the physical type, its annotation, and the Arrow schema that many writers store under the key
-``ARROW:schema``. Only flat columns of common types are recognized. Any other has no type here, and pyarrow decides.
-The numbers are those of ``parquet.thrift`` and of Arrow's ``Schema.fbs``.
+``ARROW:schema``. Only flat columns of common types are recognized; for any other, the caller falls back to pyarrow. The
+numeric constants come from ``parquet.thrift`` and Arrow's ``Schema.fbs``.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ class Leaf(NamedTuple):
 
     Attributes:
         number: its index among the leaves.
-        width: bytes of a ``FIXED_LEN_BYTE_ARRAY``.
+        width: the size in bytes of a ``FIXED_LEN_BYTE_ARRAY``.
         is_flat: it is neither repeated nor inside a group.
-        bits: of an int with an annotation; else 0.
-        unit: of a timestamp, one of :data:`UNITS`.
+        bits: the bit width of an annotated integer, otherwise 0.
+        unit: the unit of a timestamp, one of :data:`UNITS`.
         type: None unless it is flat and recognized.
-        annotation: the name of its logical type and the parameters of that; the name is empty if it has none.
+        annotation: the name of its logical type, followed by the type's parameters. The name is empty if it has none.
     """
 
     number: int
@@ -54,7 +54,7 @@ class Leaf(NamedTuple):
     unit: str
     type: FieldType | None
     annotation: tuple[Any, ...] = ("",)
-    repetitions: tuple[int, ...] = ()  # of each field on its path
+    repetitions: tuple[int, ...] = ()  # the repetition type of each field on its path
 
 
 class Schema(NamedTuple):
@@ -95,7 +95,7 @@ _CONVERTED: dict[int, tuple[Any, ...]] = {
     8: ("time", True, "us"),
     9: ("timestamp", True, "ms"),
     10: ("timestamp", True, "us"),
-    **{11 + at: ("int", 8 << at % 4, at >= 4) for at in range(8)},
+    **{11 + index: ("int", 8 << index % 4, index >= 4) for index in range(8)},
     CONVERTED_INTERVAL: ("interval",),
 }
 _CONVERTED_DECIMAL = 5
@@ -116,22 +116,22 @@ _PLAIN_NAMES = {
 
 @functools.lru_cache(16)
 def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
-    """Returns a schema. The files of a dataset mostly have the same one, so results are cached.
+    """Parses a Parquet schema. Results are cached, because the files of a dataset mostly share one schema.
 
     Args:
-        elements: so many ``SchemaElement`` structs, the nodes of the tree in depth-first order.
+        elements: ``count`` serialized ``SchemaElement`` structs, the nodes of the tree in depth-first order.
         stored: the value of ``ARROW:schema``.
 
     Raises:
-        ValueError: the bytes are no schema.
+        ValueError: the bytes are not a valid schema.
     """
     leaves = list[Leaf]()
     columns = list[tuple[str, Leaf | None]]()
-    at = 0
-    groups: list[list[Any]] = []  # of each open group: its name, the children still to come, and its repetition
-    originals: Sequence[_Original | None] | None = None
+    offset = 0
+    groups: list[list[Any]] = []  # a stack of open groups: name, remaining children, and repetition
+    arrow_fields: Sequence[_Original | None] | None = None
     for number in range(count):
-        fields, at = read_struct(elements, at, _ELEMENT)
+        fields, offset = read_struct(elements, offset, _ELEMENT)
         physical, width, repetition, name, children, converted, scale, precision, _, logical = fields
         while groups and not groups[-1][1]:
             groups.pop()
@@ -139,7 +139,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
             raise ValueError("the schema is not a tree")
         if not number:
             groups.append(["", children or 0])
-            originals = None if stored is None else _originals(stored, children or 0)
+            arrow_fields = None if stored is None else _originals(stored, children or 0)
             continue
         groups[-1][1] -= 1
         path = (*[group[0] for group in groups[1:]], name.decode())
@@ -151,9 +151,9 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
         else:
             is_flat = len(path) == 1 and repetition != REPEATED
             annotation = _annotation(logical, converted, precision, scale)
-            found = leaf_type(physical, width or 0, annotation) if is_flat else None
-            if found is not None and originals is not None:
-                found = _restored(found, annotation, originals[len(columns)])
+            field_type = leaf_type(physical, width or 0, annotation) if is_flat else None
+            if field_type is not None and arrow_fields is not None:
+                field_type = _restored(field_type, annotation, arrow_fields[len(columns)])
             unit = annotation[2] if annotation[0] == "timestamp" else ""
             bits, is_signed = annotation[1:] if annotation[0] == "int" else (0, True)
             is_optional = repetition == OPTIONAL
@@ -167,7 +167,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
                 bits,
                 not is_signed,
                 unit,
-                found,
+                field_type,
                 annotation,
                 (*[group[2] for group in groups[1:]], repetition),
             )
@@ -181,8 +181,9 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
 
 
 def plain_name(kind: str) -> str:
-    """Returns the name of :func:`mrcore.formats.arrow.arrow_types.arrow_type`; empty if no recognized type is that
-    one.
+    """Returns the name of a column type's default Arrow type, or empty if this module does not recognize that type.
+
+    This mirrors :func:`mrcore.formats.arrow.arrow_types.arrow_type` without loading pyarrow.
     """
     if kind in DECIMALS:
         return _decimal_name(DECIMAL_DIGITS, DECIMALS.index(kind))
@@ -199,10 +200,10 @@ def _annotation(
         if converted == _CONVERTED_DECIMAL:
             return "decimal", scale or 0, precision or 0
         return ("",) if converted is None else _CONVERTED.get(converted, ("other",))
-    found = [number for number, fields in enumerate(logical, 1) if fields is not None]
-    if len(found) != 1 or found[0] not in _LOGICAL or None in (fields := logical[found[0] - 1]):
+    set_members = [number for number, fields in enumerate(logical, 1) if fields is not None]
+    if len(set_members) != 1 or set_members[0] not in _LOGICAL or None in (fields := logical[set_members[0] - 1]):
         return ("other",)
-    name = _LOGICAL[found[0]][0]
+    name = _LOGICAL[set_members[0]][0]
     if name in ("time", "timestamp"):
         units = [unit for unit, member in zip(UNITS[1:], fields[1], strict=True) if member is not None]
         return (name, fields[0], units[0]) if len(units) == 1 else ("other",)
@@ -210,7 +211,7 @@ def _annotation(
 
 
 def leaf_type(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldType | None:
-    """Returns the type of a leaf without what the stored Arrow schema adds; None if it is not recognized."""
+    """Returns a leaf's type from its Parquet type alone, ignoring ``ARROW:schema``, or None if it is unrecognized."""
     match annotation:
         case ("",) if physical == FIXED_LEN_BYTE_ARRAY:
             return FieldType("binary", _fixed_name(width)) if 0 < width < 1 << 28 else None
@@ -235,7 +236,7 @@ def leaf_type(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldTy
 
 
 def _digits(physical: int, width: int) -> int:
-    """Returns the largest precision of a decimal128 that is stored as a physical type."""
+    """Returns the highest decimal128 precision that a physical type can store, or 0 if it cannot store decimals."""
     if physical == FIXED_LEN_BYTE_ARRAY:
         return len(str(1 << (8 * width - 1))) - 1 if 0 < width <= 16 else 0
     return {INT32: 9, INT64: 18, BYTE_ARRAY: WIDE_DIGITS}.get(physical, 0)
@@ -258,23 +259,23 @@ _LAYOUTS = {
 
 
 class _Original(NamedTuple):
-    """A field of the stored schema."""
+    """A field of the Arrow schema that is stored under ``ARROW:schema``."""
 
-    code: int  # of its type
-    size: int  # bits of a decimal, or the index of the unit of a duration
+    code: int  # the type's number in Schema.fbs
+    size: int  # the bit width of a decimal, or the unit index of a duration
     zone: bytes
-    indices: tuple[int, int] | None  # their bits and signedness, if it is a dictionary
-    is_ordered: bool  # that dictionary
+    indices: tuple[int, int] | None  # for a dictionary, the bit width and signedness of its indices
+    is_ordered: bool  # whether the dictionary is ordered
 
 
 def zone_in(name: str) -> str:
-    """Returns the time zone of a timestamp's type, given as ``Column.arrow`` has it; empty if it has none."""
+    """Returns the time zone of the timestamp type that a ``Column.arrow`` string encodes, or an empty string."""
     (original,) = _originals(name.removeprefix("ipc:").encode(), 1) if name.startswith("ipc:") else (None,)
     return "" if original is None else original.zone.decode(errors="replace")
 
 
 def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
-    """Returns the fields of the stored schema, with None for those that only pyarrow can interpret."""
+    """Parses the ``count`` fields of a base64 Arrow schema, with None for those that only pyarrow can interpret."""
     try:
         message = binascii.a2b_base64(stored)
         buffer = message[8 if message.startswith(b"\xff\xff\xff\xff") else 4 :]
@@ -289,6 +290,7 @@ def _originals(stored: bytes, count: int) -> Sequence[_Original | None]:
 
 
 def _original(buffer: bytes, field: int) -> _Original | None:
+    """Parses the Arrow field at offset ``field``. Returns None for extension types and incomplete fields."""
     keys = [flatbuffers.string(buffer, pair, 0) for pair in flatbuffers.tables(buffer, field, 6)]
     code = flatbuffers.scalar(buffer, field, 2, "B")
     details = flatbuffers.child(buffer, field, 3)
@@ -308,30 +310,30 @@ def _original(buffer: bytes, field: int) -> _Original | None:
     )
 
 
-def _restored(found: FieldType, annotation: tuple[Any, ...], original: _Original | None) -> FieldType | None:
-    """Returns a type with what the stored schema adds to it."""
+def _restored(field_type: FieldType, annotation: tuple[Any, ...], original: _Original | None) -> FieldType | None:
+    """Refines a Parquet type with its original Arrow type. Returns None if only pyarrow can determine the result."""
     if original is None:
         return None
     code = original.code
     if original.indices is not None:
-        found = found._replace(is_ordered=original.is_ordered)
-        is_known = found.arrow in ("string", "binary") and original.indices[0] in (8, 16, 32, 64)
-        return found._replace(arrow=_dictionary_name(found.kind, *original.indices)) if is_known else None
-    if code == _TIMESTAMP and found.kind == "timestamp":
+        field_type = field_type._replace(is_ordered=original.is_ordered)
+        is_known = field_type.arrow in ("string", "binary") and original.indices[0] in (8, 16, 32, 64)
+        return field_type._replace(arrow=_dictionary_name(field_type.kind, *original.indices)) if is_known else None
+    if code == _TIMESTAMP and field_type.kind == "timestamp":
         if annotation[:2] != ("timestamp", True) or not original.zone:
-            return found
-        return found._replace(arrow=_zoned_name(annotation[2], original.zone) if original.zone.isascii() else None)
-    if code == _DECIMAL and found.precision:
-        return found if original.size == 128 else found._replace(arrow=None)
-    if code == _DURATION and found.arrow == "int64" and 0 <= original.size < len(UNITS):
+            return field_type
+        return field_type._replace(arrow=_zoned_name(annotation[2], original.zone) if original.zone.isascii() else None)
+    if code == _DECIMAL and field_type.precision:
+        return field_type if original.size == 128 else field_type._replace(arrow=None)
+    if code == _DURATION and field_type.arrow == "int64" and 0 <= original.size < len(UNITS):
         return FieldType("json", f"duration[{UNITS[original.size]}]")
-    if (code, found.arrow) in _LAYOUTS:
-        return found._replace(arrow=_LAYOUTS[code, found.arrow])
-    return found if code in _UNCHANGED else None
+    if (code, field_type.arrow) in _LAYOUTS:
+        return field_type._replace(arrow=_LAYOUTS[code, field_type.arrow])
+    return field_type if code in _UNCHANGED else None
 
 
 # ---- names of types that have no alias ---------------------------------------------------------
-# Such a name is a serialized Arrow schema with one field. These are pyarrow's bytes for it, around the parameters.
+# Such a name is a serialized Arrow schema with one field. These templates are pyarrow's bytes around the parameters.
 
 _MESSAGE = "10000000 00000a00 0c000600 05000800 0a000000 00010400"
 _SCHEMA = "0c000000 08000800 00000400 08000000 04000000 01000000 14000000"
@@ -344,16 +346,19 @@ _ONE_PARAMETER = "00000600 08000400 06000000"
 
 
 def _name(template: str, tail: bytes) -> str:
+    """Builds an ``ipc:`` type name from the hex template of a serialized Arrow schema and its packed parameters."""
     body = bytes.fromhex(f"{_MESSAGE} {template}") + tail
     body += bytes(-len(body) % 8)
     return "ipc:" + binascii.b2a_base64(struct.pack("<ii", -1, len(body)) + body, newline=False).decode()
 
 
 def _fixed_name(width: int, code: int = _FIXED_SIZE_BINARY) -> str:
+    """Returns the ``Column.arrow`` name of a fixed-size binary, or of another type with one int parameter."""
     return _name(f"{_SCHEMA} {_FIELD.format(code, 0x18)} {_ONE_PARAMETER}", struct.pack("<i", width))
 
 
 def _decimal_name(precision: int, scale: int) -> str:
+    """Returns the ``Column.arrow`` name of a decimal128 type."""
     if not scale:
         return _fixed_name(precision, _DECIMAL)
     template = f"{_SCHEMA} {_FIELD.format(_DECIMAL, 0x1C)} 00000000 08000c00 04000800 08000000"
@@ -361,12 +366,16 @@ def _decimal_name(precision: int, scale: int) -> str:
 
 
 def _zoned_name(unit: str, zone: bytes) -> str:
+    """Returns the ``Column.arrow`` name of a timestamp type with a time zone."""
     template = f"{_SCHEMA} {_FIELD.format(_TIMESTAMP, 0x1C)} 00000000 08000c00 06000800 08000000"
     return _name(template, struct.pack("<2xhii", UNITS.index(unit), 4, len(zone)) + zone + b"\0")
 
 
 def _dictionary_name(kind: str, bits: int, is_signed: int) -> str:
-    """Indices of fewer than 32 bits become int32, as in :func:`mrcore.formats.arrow.arrow_types.name_of`."""
+    """Returns the ``Column.arrow`` name of a dictionary of strings or binaries.
+
+    Indices of fewer than 32 bits become int32, as in :func:`mrcore.formats.arrow.arrow_types.name_of`.
+    """
     code = _UTF8 if kind == "string" else _BINARY
     if is_signed or bits < 32:
         template = (

@@ -1,7 +1,7 @@
 """Interprets the statistics of Parquet's column chunks.
 
-Even right ones say less than it seems: NaN is never counted, the largest string may be truncated, and writers omit what
-they do not know. Those that may be wrong (:mod:`mrcore.formats.parquet.parquet_writers`) do not get here.
+Even correct statistics have limits: they ignore NaN, the largest string may be truncated, and writers may omit any
+field. Untrusted statistics (:mod:`mrcore.formats.parquet.parquet_writers`) are removed before they get here.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ _FLOATS = {(FLOAT, 4): "<f", (DOUBLE, 8): "<d"}
 FIRST_DAY = -719_162  # 0001-01-01
 LAST_DAY = 2_932_896  # 9999-12-31
 DAY_UNITS = {"": 1, "s": 86_400, "ms": 86_400 * 10**3, "us": 86_400 * 10**6, "ns": 86_400 * 10**9}
-"""By the unit of a timestamp; a date has none."""
+"""The number of units in a day, by timestamp unit. The empty unit is for dates."""
 
 
 class Statistics(NamedTuple):
-    """The statistics of a column chunk of Parquet, with None for what they lack.
+    """The statistics of a Parquet column chunk, with None for missing fields.
 
     Attributes:
-        values: how many the chunk has, including nulls.
-        least, most: in the plain encoding.
+        values: the number of values in the chunk, including nulls.
+        least, most: the minimum and the maximum, in Parquet's plain encoding.
     """
 
     values: int = 0
@@ -43,65 +43,77 @@ class Statistics(NamedTuple):
     most: bytes | None = None
 
 
-def range_of(found: Statistics, leaf: Leaf, kind: str) -> Range:
-    """Returns what a row group of Parquet says of a column.
+def range_of(statistics: Statistics, leaf: Leaf, kind: str) -> Range:
+    """Converts the statistics of a column chunk to the range of values that the reader will produce.
 
     Args:
         kind: the type as which the column is read.
     """
-    has_nulls = found.nulls != 0
-    has_values = found.nulls != found.values
+    has_nulls = statistics.nulls != 0
+    has_values = statistics.nulls != statistics.values
     has_nan = kind == "float"
-    stored = leaf.type.kind if leaf.type else ""
-    if stored == "string" and kind in ("int", "float"):  # markers such as NA, which are read as null
+    stored_kind = leaf.type.kind if leaf.type else ""
+    if stored_kind == "string" and kind in ("int", "float"):  # markers such as NA, which are read as null
         return Range()
-    is_number = stored == "int" or stored in DECIMALS
-    is_same = kind == stored or (kind in DECIMALS and stored in DECIMALS) or {kind, stored} == {"string", "binary"}
-    try:  # ints that are read as text, for one, have another order
-        ends = _ends(found, leaf, stored) if is_same or (has_nan and is_number) else None
-    except (ValueError, OverflowError):  # a time that Python does not have
-        ends = None
-    if ends is None or ends[0] > ends[1]:
+    is_number = stored_kind == "int" or stored_kind in DECIMALS
+    has_same_order = (
+        kind == stored_kind
+        or (kind in DECIMALS and stored_kind in DECIMALS)
+        or {kind, stored_kind} == {"string", "binary"}
+    )
+    try:  # other conversions, such as int to text, change the order
+        bounds = _ends(statistics, leaf, stored_kind) if has_same_order or (has_nan and is_number) else None
+    except (ValueError, OverflowError):  # a time outside Python's range
+        bounds = None
+    if bounds is None or bounds[0] > bounds[1]:
         return Range(None, None, has_nulls, has_values, has_nan)
-    least, most = map(float, ends) if has_nan else ends
-    return Range(least, most, has_nulls, has_values, has_nan, type(least) is bytes)
+    minimum, maximum = map(float, bounds) if has_nan else bounds
+    return Range(minimum, maximum, has_nulls, has_values, has_nan, type(minimum) is bytes)
 
 
-def _ends(found: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | None:
-    if found.least is None or found.most is None:
+def _ends(statistics: Statistics, leaf: Leaf, kind: str) -> tuple[Any, Any] | None:
+    """Decodes the minimum and the maximum as values of type ``kind``. Returns None if they are missing or invalid."""
+    if statistics.least is None or statistics.most is None:
         return None
     if kind in ("string", "binary"):
-        return found.least, found.most
+        return statistics.least, statistics.most
     if kind == "float":
-        if (code := _FLOATS.get((leaf.physical, len(found.least)))) is None or len(found.most) != len(found.least):
+        if (code := _FLOATS.get((leaf.physical, len(statistics.least)))) is None or len(statistics.most) != len(
+            statistics.least
+        ):
             return None
-        (low,) = struct.unpack(code, found.least)
-        (high,) = struct.unpack(code, found.most)
+        (low,) = struct.unpack(code, statistics.least)
+        (high,) = struct.unpack(code, statistics.most)
         return None if math.isnan(low) or math.isnan(high) else (low, high)
-    if (counts := counts_of(found, leaf)) is None or kind == "int":
-        return counts
-    least, most = counts
+    if (raw_bounds := counts_of(statistics, leaf)) is None or kind == "int":
+        return raw_bounds
+    minimum, maximum = raw_bounds
     if kind == "bool":
-        return bool(least), bool(most)
+        return bool(minimum), bool(maximum)
     if kind in DECIMALS:
-        return Decimal(f"{least}e-{DECIMALS.index(kind)}"), Decimal(f"{most}e-{DECIMALS.index(kind)}")
+        return Decimal(f"{minimum}e-{DECIMALS.index(kind)}"), Decimal(f"{maximum}e-{DECIMALS.index(kind)}")
     if kind == "timestamp":
-        least, most = [count * _NANOSECONDS[leaf.unit] // 1000 for count in counts]
-    return value_of(kind, least), value_of(kind, most)
+        minimum, maximum = [bound * _NANOSECONDS[leaf.unit] // 1000 for bound in raw_bounds]
+    return value_of(kind, minimum), value_of(kind, maximum)
 
 
-def counts_of(found: Statistics, leaf: Leaf) -> tuple[int, int] | None:
-    """Returns the least and the largest int in statistics, or such decimals in units of the last place, if known."""
-    if not found.least or not found.most:
+def counts_of(statistics: Statistics, leaf: Leaf) -> tuple[int, int] | None:
+    """Decodes the minimum and the maximum as ints, unscaled for decimals. Returns None if missing or invalid."""
+    if not statistics.least or not statistics.most:
         return None
     if leaf.physical in (BYTE_ARRAY, FIXED_LEN_BYTE_ARRAY):
-        is_cut = leaf.physical == FIXED_LEN_BYTE_ARRAY and not len(found.least) == len(found.most) == leaf.width
-        if is_cut:
+        is_truncated = (
+            leaf.physical == FIXED_LEN_BYTE_ARRAY and not len(statistics.least) == len(statistics.most) == leaf.width
+        )
+        if is_truncated:
             return None
-        least = int.from_bytes(found.least, signed=True)
-        most = int.from_bytes(found.most, signed=True)
-    elif len(found.least) == len(found.most) == _INT_BYTES.get(leaf.physical):
-        least, most = [int.from_bytes(end, "little", signed=not leaf.is_unsigned) for end in (found.least, found.most)]
+        minimum = int.from_bytes(statistics.least, signed=True)
+        maximum = int.from_bytes(statistics.most, signed=True)
+    elif len(statistics.least) == len(statistics.most) == _INT_BYTES.get(leaf.physical):
+        minimum, maximum = [
+            int.from_bytes(bound, "little", signed=not leaf.is_unsigned)
+            for bound in (statistics.least, statistics.most)
+        ]
     else:
         return None
-    return None if least > most else (least, most)
+    return None if minimum > maximum else (minimum, maximum)
