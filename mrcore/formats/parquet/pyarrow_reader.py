@@ -45,9 +45,9 @@ if TYPE_CHECKING:
 
     Path = tuple[str, ...]
 
-SIZE_BYTES = 4  # of the size before each string
+SIZE_BYTES = 4  # the length prefix of each plain-encoded string
 BATCH_ROWS = RECORD_BATCH_ROWS
-INT96_ROWS = 1 << 10  # of a row group, in which nanoseconds are looked for
+INT96_ROWS = 1 << 10  # the rows of each row group that are checked for nanoseconds
 _DECIMALS = (*DECIMALS, *WIDE_DECIMALS)
 _BECOMES = {
     "int": ("float", "string", "uint64", *_DECIMALS),
@@ -57,29 +57,29 @@ _BECOMES = {
     "uuid": ("string", "binary"),
     **dict.fromkeys(_DECIMALS, ("float", *_DECIMALS)),
 }
-"""As which other types a column may be read."""
+"""For each stored type, the other types that a column may be read as."""
 _WIDER = {"int": "uint64", **dict(zip(DECIMALS, WIDE_DECIMALS, strict=False))}
 _last: tuple[Footer, Any, Any] | None = None
-"""A footer, with pyarrow's metadata and schema for it. Consecutive tasks mostly read the same file."""
+"""Caches the last footer with pyarrow's metadata and schema, because consecutive tasks mostly read the same file."""
 
 
 class TableFile:
-    """An open file whose rows pyarrow reads: the base of :class:`ParquetFile` and of its like.
+    """An open columnar file that pyarrow reads. The base class of :class:`ParquetFile` and other readers.
 
     Raises:
         UsageError: pyarrow is missing.
     """
 
     kind: str  # the name of the format, for errors
-    errors: tuple[type[Exception], ...] = ()  # that a damaged file causes, beside those of pyarrow
-    schema: Any  # of its columns, as pyarrow has it
+    errors: tuple[type[Exception], ...] = ()  # exceptions that indicate corruption, in addition to pyarrow's
+    schema: Any  # a pyarrow.Schema
 
     def __init__(self, path: bytes) -> None:
         self._arrow = import_pyarrow()
         self._path = path
         self._paths: dict[Path | str, Path] = {}
         self._index: pandas_index.RangeIndex | None = None
-        self._changes: dict[Path, Callable[[Any], Any]] = {}  # of the leaves that are not read as they are stored
+        self._changes: dict[Path, Callable[[Any], Any]] = {}  # conversions to apply to leaf arrays after reading
 
     @property
     def metadata(self) -> Mapping[bytes, bytes]:
@@ -87,7 +87,7 @@ class TableFile:
         return self.schema.metadata or {}
 
     def _correct_times(self, leaf: Path, calendar: Calendar, *, is_clipped: bool) -> None:
-        """Has the dates or timestamps of a leaf rebased or clipped, if either is asked for."""
+        """Registers a conversion that rebases or clips the dates or timestamps of a leaf, if either is needed."""
         if is_clipped or calendar is not Calendar.GREGORIAN:
             place = f"{shown(self._path)}, column {leaf[0]}"
             self._changes[leaf] = functools.partial(
@@ -95,7 +95,7 @@ class TableFile:
             )
 
     def _schema_as_read(self, stored: Any) -> Any:
-        """Returns the schema of the batches that :meth:`_as_read` yields."""
+        """Returns the stored schema with the leaf conversions applied and the pandas index column added."""
         schema = changed_schema(stored, self._changes) if self._changes else stored
         if self._index is None:
             return schema
@@ -105,13 +105,13 @@ class TableFile:
         return schema.append(self._arrow.field(self._index.name, self._arrow.int64())).with_metadata(metadata)
 
     def _stored_paths(self, paths: Sequence[Path]) -> Sequence[Path]:
-        """Returns what is read from the file for some paths. For the index alone, the first column counts the rows."""
+        """Returns the column paths to read, without the virtual index. Keeps at least one column, to count rows."""
         if self._index is None:
             return paths
         return [path for path in paths if path != (self._index.name,)] or [(self.schema.names[0],)]
 
     def _as_read(self, batches: Iterable[Batch], first_row: int, paths: Sequence[Path]) -> Iterator[Batch]:
-        """Yields stored batches with their leaves changed, and with the index if it is among the paths."""
+        """Applies the leaf conversions to stored batches, and adds the pandas index if ``paths`` includes it."""
         index = self._index if self._index is not None and (self._index.name,) in paths else None
         for batch in batches:
             if self._changes:
@@ -123,20 +123,22 @@ class TableFile:
             yield batch
 
     def _source(self, fd: int) -> Any:
-        """Returns what pyarrow opens for a descriptor: a path, or the file of an object."""
-        if (one := object_of(fd)) is None:
+        """Returns a source that pyarrow can open for a descriptor: a ``/proc`` path, or a remote object's file."""
+        if (remote := object_of(fd)) is None:
             return f"/proc/self/fd/{fd}"
         from mrcore.storage.stores.object_reader import open_file
 
-        return self._arrow.PythonFile(open_file(one), mode="r")
+        return self._arrow.PythonFile(open_file(remote), mode="r")
 
-    def _try(self, do: Any) -> Any:
+    def _try(self, action: Any) -> Any:
+        """Calls ``action`` and returns its result, reporting pyarrow and I/O errors as a corrupt file."""
         try:
-            return do()
+            return action()
         except (self._arrow.ArrowException, OSError, UnicodeDecodeError, *self.errors) as error:
             raise self._damaged(str(error).partition("\n")[0]) from error
 
     def _tried(self, batches: Iterator[Batch]) -> Iterator[Batch]:
+        """Yields the batches, reporting pyarrow and I/O errors as a corrupt file."""
         while (batch := self._try(lambda: next(batches, None))) is not None:
             yield batch
 
@@ -149,14 +151,14 @@ class TableFile:
         raise NotImplementedError
 
     def ranges(self, group: RowGroup, columns: Sequence[Column]) -> dict[str, Range]:
-        """Returns what the file says of the values in a row group, by the names of the columns."""
+        """Returns the known value range of each column in a row group, by name. By default none is known."""
         return {}
 
     def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
         """Yields the rows of a row group in record batches, with at least these columns and fields of structs.
 
         Args:
-            coded: columns of few different strings may be dictionaries, as they are in the file, which saves time.
+            coded: allow string columns with few distinct values to stay dictionary-encoded, which is faster.
         """
         raise NotImplementedError
 
@@ -167,17 +169,17 @@ class TableFile:
 
     @functools.cached_property
     def types(self) -> dict[str, str]:
-        """The types of the columns, as of :class:`mrcore.formats.row_form.Column`.
+        """The column types by name, as in :class:`mrcore.formats.row_form.Column`.
 
         Raises:
-            InputError: two columns have one name.
+            InputError: two columns have the same name.
         """
-        found: dict[str, str] = {}
+        by_name: dict[str, str] = {}
         for field in self.schema:
-            if field.name in found:
+            if field.name in by_name:
                 raise InputError(f"duplicate column name: {shown(self._path)}: {field.name!r}: rename one")
-            found[field.name] = type_of_array(self._arrow.types, field.type)
-        return found
+            by_name[field.name] = type_of_array(self._arrow.types, field.type)
+        return by_name
 
     @property
     def fields(self) -> dict[Path, FieldType]:
@@ -194,7 +196,7 @@ class TableFile:
         return kind
 
     def path_of(self, column: Column) -> Path:
-        """Returns where the file has a column; an empty path if it lacks it. A name with a point comes first."""
+        """Returns a column's path in the file, or ``()`` if it is missing. A dotted name wins over a nested field."""
         key = column.path or column.name
         if key not in self._paths:
             paths = (column.path,) if column.path else ((column.name,), tuple(column.name.split(".")))
@@ -202,7 +204,7 @@ class TableFile:
         return self._paths[key]
 
     def paths_of(self, columns: Sequence[Column]) -> list[Path]:
-        """Returns what must be read for columns: at least one, by which rows are counted."""
+        """Returns the minimal list of paths to read for these columns, but at least one, to count the rows."""
         paths = dict.fromkeys(filter(None, map(self.path_of, columns))) or {(name,): None for name in [*self.types][:1]}
         return [path for path in paths if not any(path[:size] in paths for size in range(1, len(path)))]
 
@@ -210,29 +212,35 @@ class TableFile:
         return (array_at(batch, path) for batch in self.batches(group, [path]))
 
     def is_null(self, path: Path) -> bool:
-        """Whether a column has no value, so that it fits every type."""
-        return all(one.null_count == len(one) for group in self.row_groups for one in self._arrays(group, path))
+        """Whether a column is entirely null, so that it is compatible with every type."""
+        return all(array.null_count == len(array) for group in self.row_groups for array in self._arrays(group, path))
 
     def has_only_markers(self, path: Path) -> bool:
-        """Whether a column has no values but texts such as ``NA``, so that it fits a column of numbers."""
+        """Whether a column has only nulls and markers such as ``NA``, so that it can be read as numbers."""
         return all(_are_markers(array) for group in self.row_groups for array in self._arrays(group, path))
 
     def magnitudes(self, path: Path, inside: ValuePath = ()) -> Iterator[tuple[int, int]]:
-        """Yields for parts of a column of ints or decimals how many units its values have at most, and their number."""
+        """Yields the largest absolute unscaled value and the value count for each part of an int or decimal column."""
         for group in self.row_groups:
             yield from self._magnitudes(group, path, inside)
 
     def _magnitudes(self, group: RowGroup, path: Path, inside: ValuePath) -> Iterator[tuple[int, int]]:
-        from pyarrow import compute  # which takes a while
+        """Reads a row group, and yields the largest absolute unscaled value and the value count of each batch."""
+        from pyarrow import compute  # slow to import
 
-        for whole in self._arrays(group, path):
-            array = decoded(values_at(whole, inside))
-            ends = [end.as_integer_ratio() for end in compute.min_max(array).as_py().values() if end is not None]
+        for column_array in self._arrays(group, path):
+            array = decoded(values_at(column_array, inside))
+            bounds = [
+                bound.as_integer_ratio() for bound in compute.min_max(array).as_py().values() if bound is not None
+            ]
             unit = 10 ** getattr(array.type, "scale", 0)
-            yield max([abs(above) * unit // below for above, below in ends], default=0), len(array)
+            yield (
+                max([abs(numerator) * unit // denominator for numerator, denominator in bounds], default=0),
+                len(array),
+            )
 
     def schema_given(self, columns: Sequence[Column]) -> Any:
-        """Returns the schema of columns as pyarrow has it; those of type ``json`` keep their types of this file."""
+        """Returns the pyarrow schema for these columns. ``json`` columns keep the type that they have in this file."""
         fields = list(schema_of(columns))
         for index, column in enumerate(columns):
             if column.type == "json":
@@ -242,10 +250,10 @@ class TableFile:
         return self._arrow.schema(fields)
 
     def check(self, columns: Sequence[Column]) -> None:
-        """Checks that the file has these columns, as far as a type is known.
+        """Checks that the file has these columns, with compatible types where a type is known.
 
         Raises:
-            InputError: it lacks one that is not optional, or has it with another type.
+            InputError: a required column is missing, or has an incompatible type.
         """
         pandas_index.report_omissions((self.schema.metadata or {}).get(pandas_index.KEY), self._path)
         for column in map(logical_column, columns):
@@ -268,7 +276,7 @@ class TableFile:
                 raise InputError(f"column type mismatch: {what}: state its actual type")
 
     def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
-        """Returns the arrays of columns as the file has them, or only some of their rows."""
+        """Returns the arrays of these columns in their stored types, limited to the indices ``rows`` if given."""
         arrow = self._arrow
         paths = map(self.path_of, columns)
         arrays = [array_at(batch, path) if path else arrow.nulls(batch.num_rows) for path in paths]
@@ -277,25 +285,32 @@ class TableFile:
                 arrays[index] = arrow.nulls(batch.num_rows)  # check() has found only markers
         if rows is None:
             return arrays
-        taken = arrow.array(rows, arrow.int64())
-        return [one.cast(without_views(one.type, is_coded=True)).take(taken) for one in arrays]
+        indices = arrow.array(rows, arrow.int64())
+        return [array.cast(without_views(array.type, is_coded=True)).take(indices) for array in arrays]
 
     def as_stated(self, arrays: Sequence[Any], columns: Sequence[Column]) -> list[Any]:
-        """Returns arrays with the stated types, as functions get them.
+        """Casts arrays to the types of their columns, as user functions receive them.
 
-        Timestamps are in UTC then, without a zone and without nanoseconds.
+        Timestamps become UTC, without a time zone and without nanoseconds.
 
         Raises:
             BadRecordError: a value does not fit the column's type.
         """
-        made = []
+        converted = []
         for array, column in zip(arrays, columns, strict=True):
             is_same = column.type == type_of_array(self._arrow.types, array.type) != "timestamp"
             is_same = (is_same or column.type == "json") and not column.arrow.startswith(STORED)
-            made.append(array if is_same else self._typed(array, column, columns))
-        return made
+            converted.append(array if is_same else self._typed(array, column, columns))
+        return converted
 
     def _typed(self, array: Any, column: Column, columns: Sequence[Column]) -> Any:
+        """Casts an array to its column's type, or encodes it for lossless pass-through to the output.
+
+        Reports truncated nanoseconds, unless another of ``columns`` carries the same values losslessly.
+
+        Raises:
+            BadRecordError: a value does not fit the type.
+        """
         try:
             if column.arrow.startswith(STORED):
                 from mrcore.formats.arrow.stored_arrays import stored_array
@@ -303,7 +318,7 @@ class TableFile:
                 return stored_array(decoded(array), output_type(column))
             if array.type == interval_type() and column.type in ("string", "binary"):
                 array = array.storage if column.type == "string" else interval_bytes(array)
-            made = typed_array(array, column.type)
+            converted = typed_array(array, column.type)
         except self._arrow.ArrowException as error:
             kind = output_type(column) if column.arrow.startswith(STORED) else column.type
             place = f"{shown(self._path)}, column {'.'.join(column.path) or column.name}"
@@ -314,52 +329,56 @@ class TableFile:
             raise BadRecordError(f"a value that does not fit type {kind}: {place}: {error}{remedy}") from error
         if getattr(array.type, "unit", "") == "ns" and column.type == "timestamp":
             path = column.path or (column.name,)
-            is_kept = any(one.path == path and one.arrow.startswith(STORED) for one in columns)
-            if not is_kept and not made.cast(array.type).equals(array):
+            has_lossless_copy = any(
+                other_column.path == path and other_column.arrow.startswith(STORED) for other_column in columns
+            )
+            if not has_lossless_copy and not converted.cast(array.type).equals(array):
                 report_truncated(column.name, self._path)
-        return made
+        return converted
 
     def objects_of(self, array: Any, column: Column) -> list[Any]:
-        """Returns the values of an array of :meth:`as_stated` as Python objects.
+        """Converts an array from :meth:`as_stated` to Python objects, and reports truncated nanoseconds.
 
         Raises:
-            InputError: Python has no such value.
+            InputError: a value cannot be represented in Python.
         """
         place = f"{shown(self._path)}, column {column.name}"
         try:
-            values, is_cut = objects_of(array)
+            values, is_truncated = objects_of(array)
         except UnicodeDecodeError as error:
-            what = f"text that is not UTF-8: {place}: {error.object[:60]!r}"
-            raise InputError(f"{what}: state the type binary for the column, in a schema") from None
+            problem = f"text that is not UTF-8: {place}: {error.object[:60]!r}"
+            raise InputError(f"{problem}: state the type binary for the column, in a schema") from None
         except OverflowError:
             raise InputError(f"{OUT_OF_RANGE}: {place}: {CLIP}") from None
         except (ValueError, self._arrow.ArrowException) as error:
             raise InputError(f"{error}: {place}: drop the column with select(), or with a schema") from None
-        if is_cut:
+        if is_truncated:
             report_truncated(column.name, self._path)
         return values
 
     def buffers_of(self, arrays: Sequence[Any], columns: Sequence[Column]) -> tuple[list[tuple[int, ...]], object]:
-        """Returns where the values of arrays are, and what owns them, for
-        :class:`mrcore.kernels.values.arrow.ArrowReader`.
+        """Converts arrays for native code, and returns their buffer addresses and an object that keeps them alive.
+
+        The result is the input of :class:`mrcore.kernels.values.arrow.ArrowReader`.
 
         Raises:
             BadRecordError: a number does not fit the column's type.
         """
         arrow = self._arrow
-        made = []
+        native_arrays = []
         for array, column in zip(arrays, columns, strict=True):
             if arrow.types.is_dictionary(array.type) and array.dictionary.null_count:
                 array = decoded(array)
             if is_cell(column.type):
-                made.append(self._cells(array, column))
+                native_arrays.append(self._cells(array, column))
                 continue
             if column.arrow.startswith(STORED) or not is_as_stated(arrow, array.type, column.type):
                 array = self._typed(array, column, columns)
-            made.append(native_array(array, column.type))
-        return addresses_of(made), made
+            native_arrays.append(native_array(array, column.type))
+        return addresses_of(native_arrays), native_arrays
 
     def _cells(self, array: Any, column: Column) -> Any:
+        """Encodes a nested or wide column in the kernels' binary format. Raises ``InputError`` if that fails."""
         from mrcore.formats.arrow.arrow_cells import column_cells
 
         logical = logical_column(column)
@@ -368,15 +387,18 @@ class TableFile:
         try:
             cells = self._try(lambda: column_cells(array, column.type))
         except OverflowError as error:
-            self.objects_of(array.slice(error.args[0], 1), logical)  # which says what is wrong with a text or a time
-            raise InputError(f"a value of 2 GiB or more: {place}: drop the column with select()") from None
+            self.objects_of(array.slice(error.args[0], 1), logical)  # raises a specific error for invalid text or times
+            raise InputError(
+                f"a value of 2 GiB or more is not supported: {place}: drop the column with select()"
+            ) from None
         if cells is None:
-            what = f"column type mismatch: {place}: it is {array.type}, not {output_type(logical)}"
-            raise InputError(f"{what}: the files have changed since their schema was read: read them again")
+            problem = f"column type mismatch: {place}: it is {array.type}, not {output_type(logical)}"
+            raise InputError(f"{problem}: the files have changed since their schema was read: read them again")
         return cells
 
 
 def _are_markers(array: Any) -> bool:
+    """Whether an array has only nulls and missing-value markers such as ``NA``."""
     if array.null_count == len(array):
         return True
     if type_of_array(import_pyarrow().types, array.type) != "string":
@@ -396,7 +418,7 @@ class ParquetFile(TableFile):
         fd: a descriptor of the file, which the caller closes.
 
     Raises:
-        InputError: it is none, or a damaged one.
+        InputError: the file is not Parquet, or is corrupt.
         UsageError: pyarrow is missing.
     """
 
@@ -421,6 +443,7 @@ class ParquetFile(TableFile):
             self.schema = self.schema.with_metadata(without_marks(self.schema.metadata or {}))
 
     def _plan_changes(self, stored_schema: Any) -> None:
+        """Registers the conversions that leaves need after reading: intervals to text, and corrections of times."""
         footer = self._footer
         has_intervals = any(leaf.annotation == ("interval",) for leaf in footer.schema.leaves)
         if not (has_intervals or footer.marks or footer.form.clip_dates):
@@ -432,9 +455,12 @@ class ParquetFile(TableFile):
                 self._correct_times(path, footer.calendar_of(leaf), is_clipped=footer.form.clip_dates)
 
     def _open(self, **options: Any) -> Any:
+        """Opens a pyarrow reader on the file, with page checksum verification and the given extra options."""
         # In nanoseconds, the timestamps of Spark, Hive and Impala would wrap around outside of the years 1677 to 2262.
-        how = {"pre_buffer": False, "memory_map": False, "coerce_int96_timestamp_unit": "us", **options}
-        return self._try(lambda: self._arrow.parquet.ParquetFile(self._place, page_checksum_verification=True, **how))
+        settings = {"pre_buffer": False, "memory_map": False, "coerce_int96_timestamp_unit": "us", **options}
+        return self._try(
+            lambda: self._arrow.parquet.ParquetFile(self._place, page_checksum_verification=True, **settings)
+        )
 
     @property
     def row_groups(self) -> list[RowGroup]:
@@ -442,17 +468,18 @@ class ParquetFile(TableFile):
         return self._footer.row_groups
 
     def _magnitudes(self, group: RowGroup, path: Path, inside: ValuePath) -> Iterator[tuple[int, int]]:
-        found = self._footer.magnitude(group, self._leaf_paths.get((*path, *inside), ()) if inside else path)
-        return super()._magnitudes(group, path, inside) if found is None else iter((found,))
+        """Takes a column's largest absolute value and value count from statistics, or else reads the row group."""
+        magnitude = self._footer.magnitude(group, self._leaf_paths.get((*path, *inside), ()) if inside else path)
+        return super()._magnitudes(group, path, inside) if magnitude is None else iter((magnitude,))
 
     @functools.cached_property
     def _leaf_paths(self) -> dict[ValuePath, Path]:
-        """The paths in the footer, where each writer names the levels of lists in its own way."""
+        """Maps writer-independent value paths to footer paths, in which each writer names list levels differently."""
         paths = [path for path, _ in value_types(self._arrow.struct(self.schema))]
         return {path: leaf.path for path, leaf in zip(paths, self._footer.schema.leaves, strict=False)}
 
     def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
-        """See :meth:`TableFile.batches`."""
+        """Yields these columns of a row group in record batches. ``coded`` allows dictionary-encoded strings."""
         columns = [".".join(path) for path in self._stored_paths(paths)]
         file = self._file
         names = self._repeated(group, columns) if coded else ()
@@ -466,17 +493,17 @@ class ParquetFile(TableFile):
         yield from self._as_read(self._tried(batches), group.first_row, paths)
 
     def all_batches(self) -> Iterator[Batch]:
-        """See :meth:`TableFile.all_batches`."""
+        """Yields all rows of the file, with all columns."""
         batches = self._file.iter_batches(BATCH_ROWS, use_threads=False)
         yield from self._as_read(batches, 0, [(name,) for name in self.schema.names])
 
     def _check_int96(self, group: RowGroup, columns: Sequence[str]) -> None:
         """Reports if the first timestamps of type INT96 in a row group have nanoseconds, which are not read."""
-        known = self._footer.schema.columns
-        names = [name for name in columns if (leaf := known.get(name)) is not None and leaf.physical == INT96]
+        leaves = self._footer.schema.columns
+        names = [name for name in columns if (leaf := leaves.get(name)) is not None and leaf.physical == INT96]
         if not names:
             return
-        from pyarrow import compute  # which takes a while
+        from pyarrow import compute  # slow to import
 
         def first(file: Any) -> Any:
             return self._try(lambda: next(file.iter_batches(INT96_ROWS, [group.number], names, False), None))
@@ -489,12 +516,12 @@ class ParquetFile(TableFile):
                 report_truncated(name, self._path, is_int96=True)
 
     def _repeated(self, group: RowGroup, columns: Sequence[str]) -> tuple[str, ...]:
-        """Returns the columns whose strings a row group has once, with a number for each row."""
-        found = []
+        """Returns the string columns of a row group that are compactly dictionary-encoded, and best read that way."""
+        names = []
         for name in columns:
             leaf = self._footer.schema.columns.get(name)
             if leaf is not None and leaf.physical == BYTE_ARRAY and self.types[name] in ("string", "binary"):
                 chunk = self._footer.chunk(group, leaf)
                 if chunk.has_dictionary and chunk.uncompressed_size < SIZE_BYTES * chunk.values:
-                    found.append(name)
-        return tuple(found)
+                    names.append(name)
+        return tuple(names)

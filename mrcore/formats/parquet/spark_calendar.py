@@ -1,8 +1,8 @@
 """Rebases the dates and timestamps of Parquet files that Spark has written in its legacy calendar.
 
-Parquet counts days in the proleptic Gregorian calendar. Spark 2, and later versions in the rebase mode ``LEGACY``,
-count those before 1582-10-15 in the Julian one, so 1001-01-01 is stored as the number of 1001-01-07. *Rebasing* gives
-each day the date that Spark meant (SPARK-26651).
+Parquet counts days in the proleptic Gregorian calendar. Spark 2, and later versions in the rebase mode ``LEGACY``, use
+the Julian calendar before 1582-10-15, so 1001-01-01 is stored as the day number of 1001-01-07. *Rebasing* restores the
+date that Spark meant (SPARK-26651).
 
 For timestamps, Spark converts the local time of its session, and Java's old and new time classes disagree on the
 offsets of zones before 1900. Reversing that takes the writer's copy of the time zone database, so timestamps before
@@ -37,7 +37,7 @@ _UTC = rb"(Etc/)?(UTC|UCT|UT|GMT0?|Universal|Zulu|Greenwich)?([+-]0+(:00)?)?|Z"
 
 
 class Calendar(enum.IntEnum):
-    """How the times of a column are counted. The numbers are those of ``mr_parquet_calendar``."""
+    """The calendar in which a column's times are stored. The values match ``mr_parquet_calendar``."""
 
     GREGORIAN = 0
     JULIAN = 1
@@ -45,11 +45,11 @@ class Calendar(enum.IntEnum):
 
 
 class LegacyMarks(NamedTuple):
-    """What the metadata of a file says of its calendars.
+    """The indicators of Spark's legacy calendar in a file's metadata.
 
     Attributes:
         is_legacy: dates and timestamps of type INT64 are Julian.
-        is_int96_legacy: timestamps of type INT96 are.
+        is_int96_legacy: timestamps of type INT96 are Julian.
         has_local_timestamps: Spark's schema has ``timestamp_ntz``, which it never rebases.
     """
 
@@ -74,10 +74,10 @@ class LegacyMarks(NamedTuple):
 
 
 def legacy_marks(metadata: Mapping[bytes, bytes], program: str, mode: str) -> LegacyMarks | None:
-    """Returns the marks of a file; None if nothing in it is rebased.
+    """Detects Spark's legacy calendar from a file's metadata. Returns None if nothing needs rebasing.
 
     Args:
-        program: that wrote the file, as :func:`mrcore.formats.parquet.parquet_writers.writer_of` names it.
+        program: the writer of the file, from :func:`mrcore.formats.parquet.parquet_writers.writer_of`.
         mode: the argument ``rebase_dates`` of :func:`mrcore.read_parquet`.
     """
     version = _spark_version(metadata, program)
@@ -91,6 +91,7 @@ def legacy_marks(metadata: Mapping[bytes, bytes], program: str, mode: str) -> Le
 
 
 def _spark_version(metadata: Mapping[bytes, bytes], program: str) -> tuple[int, int] | None:
+    """Returns the major and minor version of the Spark that wrote a file, or None if it is unknown or not Spark."""
     if _VERSION in metadata:
         match = re.match(rb"(\d{1,9})\.(\d{1,9})", metadata[_VERSION])
         return None if match is None else (int(match[1]), int(match[2]))
@@ -99,7 +100,7 @@ def _spark_version(metadata: Mapping[bytes, bytes], program: str) -> tuple[int, 
 
 
 def without_marks(metadata: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
-    """Returns the metadata for rows that were rebased, so that no reader of a copy rebases them again."""
+    """Returns the metadata without Spark's legacy calendar keys, so that a rebased copy is not rebased again."""
     marks = [_LEGACY, _LEGACY_INT96, _ZONE]
     if (_spark_version(metadata, "") or (0, 0)) < (3, 1):
         marks.append(_VERSION)
@@ -107,14 +108,14 @@ def without_marks(metadata: Mapping[bytes, bytes]) -> dict[bytes, bytes]:
 
 
 def first_unchanged_day(calendar: Calendar) -> int:
-    """Returns the day from which on the times of a legacy calendar are read as they are stored."""
+    """Returns the first day, counted from 1970, whose times need no rebasing in a legacy calendar."""
     return GREGORIAN_START_DAY if calendar is Calendar.JULIAN else YEAR_1900_DAY
 
 
 def rebased_day(day: int) -> int:
-    """Returns the day that has, in the Gregorian calendar, the date that a day has in Spark's legacy calendar.
+    """Converts a day number in Spark's legacy calendar to the Gregorian day number with the same date.
 
-    February 29 of a year such as 1000, which is no Gregorian leap year, becomes March 1, as it does in Spark.
+    February 29 of a year such as 1000, which is not a Gregorian leap year, becomes March 1, as it does in Spark.
     """
     if day >= GREGORIAN_START_DAY:
         return day

@@ -1,4 +1,4 @@
-"""The notes about columns of Parquet and Arrow files, which the native scan and the reader with pyarrow share."""
+"""Notes on Parquet and Arrow columns, shared by the native scan and the pyarrow reader."""
 
 from __future__ import annotations
 

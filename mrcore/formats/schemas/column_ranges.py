@@ -1,4 +1,4 @@
-"""What files say of the values of a column, so that a reader can leave out what it does not need."""
+"""The value range of a column according to file statistics, which lets a reader skip data that it does not need."""
 
 from __future__ import annotations
 
@@ -8,13 +8,13 @@ from mrcore.base.tuples import NamedTuple
 
 
 class Range(NamedTuple):
-    """What is known of a column's values.
+    """The known bounds of a column's values.
 
     Attributes:
-        least, most: all values lie between them, except NaN; None: they are not known. Strings are bytes.
-        has_nulls, has_values: whether there may be nulls, and other values.
+        least, most: inclusive bounds on all values except NaN, or None if unknown. Strings are given as bytes.
+        has_nulls, has_values: whether there may be nulls, and whether there may be non-null values.
         has_nan: whether there may be NaN.
-        is_cut: ``most`` may be only the beginning of the largest value.
+        is_cut: ``most`` may be only a prefix of the largest value.
     """
 
     least: Any = None

@@ -1,4 +1,4 @@
-"""Translates the time formats of Polars, which are those of Rust's chrono, for the native reader and writer."""
+"""Translates Polars time formats, which follow Rust's chrono, for the native parser and formatter."""
 
 from __future__ import annotations
 
@@ -37,44 +37,44 @@ _WRITTEN = {
     **{f"{count}f": f"0{count}" for count in "369"},
     **{f".{count}f": f"=.0{count}" for count in "369"},
 }
-"""The pairs of ``mr_times_format`` for directives that take no padding."""
+"""The ``mr_times_format`` code pairs for directives that take no padding."""
 _REMEDY = "write a format such as '%Y-%m-%d %H:%M:%S%.f'"
 
 
 def _pieces(form: str) -> list[tuple[str, str, str]]:
-    """Returns the padding and the name of each directive, or a character that stands for itself."""
+    """Splits a time format into (padding, directive, literal character) tuples, expanding shorthands like ``%F``."""
     if not isinstance(form, str) or "\0" in form or len(form.encode(errors="replace")) > FORMAT_BYTES:
         raise UsageError(f"invalid time format: {form!r:.60}: {_REMEDY}, of at most {FORMAT_BYTES} bytes")
-    found = []
+    pieces = []
     for pad, name, character in _PIECE.findall(form):
         if name in _SHORT_FOR and not pad:
-            found += _pieces(_SHORT_FOR[name])
+            pieces += _pieces(_SHORT_FOR[name])
         elif name in _BLANK_PADDED:
-            found.append((pad or "_", _BLANK_PADDED[name], ""))
+            pieces.append((pad or "_", _BLANK_PADDED[name], ""))
         elif character or name == "%":
-            found.append(("", "", character or name))
+            pieces.append(("", "", character or name))
         elif name in _NUMBERS or (name in _READ and not pad):
-            found.append((pad, name, ""))
+            pieces.append((pad, name, ""))
         else:
             raise UsageError(f"the format {form!r} has the unknown directive %{pad}{name}: {_REMEDY}")
-    return found
+    return pieces
 
 
 def has_offset(form: str) -> bool:
-    """Whether a format has the offset from UTC, or counts from 1970 there."""
+    """Whether a time format has a UTC offset or a Unix timestamp (``%s``)."""
     return any(name in _OFFSETS or name == "s" for _, name, _ in _pieces(form))
 
 
 def has_zone(form: str) -> bool:
-    """Whether a format has the offset or the name of a zone."""
+    """Whether a time format has a UTC offset, a Unix timestamp or a time zone name."""
     return has_offset(form) or any(name == "Z" for _, name, _ in _pieces(form))
 
 
 def reading_format(form: str, kind: str) -> str:
-    """Returns the format of ``mr_time_parse`` that reads a ``date`` or ``timestamp``. A date ignores its offset.
+    """Translates a Polars format for ``mr_time_parse``. ``kind`` is ``date`` or ``timestamp``; dates ignore offsets.
 
     Raises:
-        UsageError: it is none, or it cannot name a time.
+        UsageError: the format is invalid, or does not determine a time.
     """
     if isinstance(form, str) and form.upper() in ORDERS:
         return form.upper()
@@ -91,33 +91,33 @@ def reading_format(form: str, kind: str) -> str:
         raise UsageError(f"the format {form!r} needs both %I and %p, or %H alone for hours from 0 to 23")
     if "M" in names and not {"H", "I"} & {*names}:
         raise UsageError(f"the format {form!r} has minutes but no hours: %m is the month, and %M the minute")
-    has_day = {*"aAuw"} & {*names}
-    if ({*"GV"} & {*names} and not ({*"GV"} <= {*names} and has_day)) or ({*"UW"} & {*names} and not has_day):
+    has_weekday = {*"aAuw"} & {*names}
+    if ({*"GV"} & {*names} and not ({*"GV"} <= {*names} and has_weekday)) or ({*"UW"} & {*names} and not has_weekday):
         raise UsageError(f"the format {form!r} has an incomplete week date: write all of it, as in '%G-W%V-%u'")
-    made = "" if {*"YyGs"} & {*names} else "%1"
-    for at, (pad, name, character) in enumerate(pieces):
-        if character.isspace() or (name in _NUMBERS and (pad == "_" or not at)):
-            made += "%_"
+    translated = "" if {*"YyGs"} & {*names} else "%1"
+    for index, (pad, name, character) in enumerate(pieces):
+        if character.isspace() or (name in _NUMBERS and (pad == "_" or not index)):
+            translated += "%_"
         if name:
-            made += "%O" if name in _OFFSETS and kind == "date" else f"%{_READ[name]}"
+            translated += "%O" if name in _OFFSETS and kind == "date" else f"%{_READ[name]}"
         elif not character.isspace():
-            made += character.replace("%", "%%")
-    return made
+            translated += character.replace("%", "%%")
+    return translated
 
 
 def writing_pattern(form: str) -> bytes:
-    """Returns the pattern of ``mr_times_format``. The zone is UTC.
+    """Translates a Polars format to a pattern for ``mr_times_format``. The time zone is always UTC.
 
     Raises:
-        UsageError: the format is none.
+        UsageError: the format is invalid.
     """
-    made = b""
+    pattern = b""
     for pad, name, character in _pieces(form):
         if name in _NUMBERS:
-            made += f"{pad.replace('_', ' ') or '0'}{name.replace('f', '9')}".encode()
+            pattern += f"{pad.replace('_', ' ') or '0'}{name.replace('f', '9')}".encode()
         elif name in _WRITTEN:
-            made += _WRITTEN[name].encode()
+            pattern += _WRITTEN[name].encode()
         else:
             text = character or _OFFSETS.get(name, "UTC")
-            made += b"".join([b"=%c" % byte for byte in text.encode(errors="replace")])
-    return made
+            pattern += b"".join([b"=%c" % byte for byte in text.encode(errors="replace")])
+    return pattern

@@ -1,14 +1,13 @@
-"""Reads what a user states of the columns of files: a schema, as ``mrcore schema`` prints it.
+"""Parses a schema that the user declares, in the formats that ``mrcore schema`` prints.
 
-It is a line ``name type`` for each column, or the JSON object that ``mrcore schema --json`` prints. In a text without
-line ends, commas separate the columns: ``id int, amount float``. A name with a comma or a line end in it needs JSON::
+A schema is a line ``name type`` for each column, or the JSON object that ``mrcore schema --json`` prints. On a single
+line, commas separate the columns: ``id int, amount float``. A name that contains a comma or a newline needs JSON::
 
     {"columns": [{"name": "id", "type": "int"}, {"name": "a.b", "type": "string", "path": ["a.b"]}]}
 
 A date or timestamp may have its format: ``day date(%d/%m/%Y)``.
 
-Of a value inside objects of JSON lines, the name is its path, ``user.name``. ``path`` is only needed for a key that has
-a point in it.
+A nested JSON value is named by its path, such as ``user.name``. ``path`` is needed only for a key that contains a dot.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ if TYPE_CHECKING:
     """A schema as a user gives it; see :func:`read_schema`."""
 
 HEAD = ["column", "type"]  # the first line that `mrcore schema` prints
-_TIME = r"(?:date|timestamp)\(.*?\)"  # whose format may have blanks and commas
+_TIME = r"(?:date|timestamp)\(.*?\)"  # the format may contain spaces and commas
 _ENTRY = rf"(?:\s{_TIME}(?=\s*(?:,|$))|,(?=\d+\))|[^,])+"
 
 
@@ -50,69 +49,73 @@ class _Schema(msgspec.Struct):
 
 
 def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -> tuple[Column, ...]:
-    """Returns the columns of a schema.
+    """Parses a user's schema into columns.
 
     Args:
-        given: the path or URL of a file; or the text itself, if it has a blank in it and there is no such file; or
-            types by the names of columns.
-        is_json: a column may be of type ``json``.
-        is_wide: or of a wide type, as Parquet has them.
+        given: the path or URL of a schema file; the schema text itself, if it has a space or a newline and names no
+            file; or a mapping of column names to types.
+        is_json: allow the type ``json``.
+        is_wide: allow Parquet's wide types, such as ``uint64``.
 
     Raises:
-        UsageError: it is no schema, or has an unknown type, or a column twice.
+        UsageError: the schema is malformed, or has an unknown type or a duplicate column.
         InputError: there is no such file.
     """
     if isinstance(given, str | bytes | os.PathLike):
         path = os.fsencode(unfolded(given))
         if is_url(path):
             with local_copy(path := os.fsencode(Paths([path])[0]), must_exist=True) as copy:
-                stated = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path))
+                entries = _parsed(read_source(copy).decode("utf-8", "replace"), shown(path))
                 place = shown(path)
         elif os.path.lexists(path) or not (b" " in path or b"\n" in path):
-            stated = _parsed(read_source(path).decode("utf-8", "replace"), shown(path))
+            entries = _parsed(read_source(path).decode("utf-8", "replace"), shown(path))
             place = shown(path)
         else:
-            stated = _parsed(os.fsdecode(path), "schema")
+            entries = _parsed(os.fsdecode(path), "schema")
             place = "schema"
     else:
-        stated = [_Stated(name, kind) for name, kind in given.items()]
+        entries = [_Stated(name, kind) for name, kind in given.items()]
         place = "schema"
-    found: dict[str, Column] = {}
-    for one in stated:
-        if one.name in found:
-            raise UsageError(f"duplicate column name: {place}: {one.name!r}: remove one")
-        kind, form = split_type("string" if one.type == "unseen" else one.type)  # no value showed its type
+    columns: dict[str, Column] = {}
+    for entry in entries:
+        if entry.name in columns:
+            raise UsageError(f"duplicate column name: {place}: {entry.name!r}: remove one")
+        # "unseen": the sample had no value.
+        kind, time_format = split_type("string" if entry.type == "unseen" else entry.type)
         if not (is_wide and kind in WIDE_TYPES):
             check_type(kind, is_json=is_json)
-        found[one.name] = Column(one.name, kind, path=one.path or tuple(one.name.split(".")), format=form)
-    if not found:
-        raise UsageError(f"a schema without columns: {place}: write a line for each, such as: amount float")
-    return tuple(found.values())
+        columns[entry.name] = Column(
+            entry.name, kind, path=entry.path or tuple(entry.name.split(".")), format=time_format
+        )
+    if not columns:
+        raise UsageError(f"the schema has no columns: {place}: write a line for each, such as: amount float")
+    return tuple(columns.values())
 
 
 def show_schema(columns: Collection[Column]) -> list[dict[str, object]]:
-    """Returns the columns as JSON has them."""
-    found: list[dict[str, object]] = []
+    """Returns the columns as the dicts of the JSON schema format."""
+    entries: list[dict[str, object]] = []
     for column in columns:
         is_plain = column.path in ((), tuple(column.name.split(".")))
-        found.append(msgspec.to_builtins(_Stated(column.name, column.type, () if is_plain else column.path)))
-    return found
+        entries.append(msgspec.to_builtins(_Stated(column.name, column.type, () if is_plain else column.path)))
+    return entries
 
 
 def _parsed(text: str, place: str) -> list[_Stated]:
+    """Parses schema text, either JSON or ``name type`` entries. ``place`` names its source in errors."""
     if text.lstrip().startswith("{"):
         try:
             return msgspec.json.decode(text, type=_Schema).columns
         except msgspec.DecodeError as error:
             raise UsageError(f"invalid schema: {place}: {error}: mrcore schema --json prints a valid one") from error
     lines = text.splitlines() if "\n" in text else [part.strip() for part in re.findall(_ENTRY, text)]
-    stated = []
+    entries = []
     for number, line in enumerate(lines, 1):
-        timed = re.fullmatch(rf"(.*?)\s+({_TIME})\s*", line)
-        words = [*timed.groups()] if timed else line.rsplit(None, 1)
+        time_match = re.fullmatch(rf"(.*?)\s+({_TIME})\s*", line)
+        words = [*time_match.groups()] if time_match else line.rsplit(None, 1)
         if not words or line.startswith("# dialect: ") or (number == 1 and line.split() == HEAD):
             continue
         if len(words) < 2:
-            raise UsageError(f"a column without a type: {place}, line {number}: {line!r}: write: {words[0]} string")
-        stated.append(_Stated(words[0].rstrip(), words[1]))
-    return stated
+            raise UsageError(f"a column has no type: {place}, line {number}: {line!r}: write: {words[0]} string")
+        entries.append(_Stated(words[0].rstrip(), words[1]))
+    return entries

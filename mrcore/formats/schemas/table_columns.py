@@ -1,4 +1,4 @@
-"""Decides the columns of Parquet and Arrow files, which may have gained or lost some, or have widened a type."""
+"""Unifies the schemas of Parquet and Arrow files, which may have added or dropped columns, or widened types."""
 
 from __future__ import annotations
 
@@ -30,12 +30,14 @@ if TYPE_CHECKING:
 
 INT_MAX = (1 << 63) - 1
 WIDE_PLACES = 12
-"""With so many places, 64 bits end at 9 million, which ordinary sums and bounds of a condition exceed."""
+"""At this decimal scale, 64 bits reach only 9 million, which ordinary sums and filter bounds exceed."""
 
 
 class Described(Protocol):
-    """A :class:`mrcore.formats.parquet.pyarrow_reader.TableFile`, or just the
-    :class:`mrcore.formats.parquet.parquet_footer.Footer` of one.
+    """The information about a file that schema unification needs.
+
+    Implemented by :class:`mrcore.formats.parquet.pyarrow_reader.TableFile` and
+    :class:`mrcore.formats.parquet.parquet_footer.Footer`.
     """
 
     @property
@@ -47,17 +49,17 @@ class Described(Protocol):
         """The keys and values that the writer has stored with the schema."""
 
     def is_null(self, path: Path) -> bool:
-        """Whether a column has no value."""
+        """Whether a column is entirely null."""
 
     def has_only_markers(self, path: Path) -> bool:
-        """Whether a column has no values but texts such as ``NA``."""
+        """Whether a column has only nulls and markers such as ``NA``."""
 
     def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
-        """Yields for parts of a column how many units its values have at most, and their number."""
+        """Yields the largest absolute unscaled value and the value count for each part of a column."""
 
 
 class _Files(NamedTuple):
-    """Files with one schema."""
+    """A group of files that have the same schema."""
 
     fields: dict[Path, FieldType]
     inputs: list[Input]
@@ -66,85 +68,94 @@ class _Files(NamedTuple):
 def find_table_columns(
     inputs: Sequence[Input], open_file: Callable[[int, bytes], Described], stated: Sequence[Column] = ()
 ) -> tuple[Column, ...]:
-    """Returns the columns that any of the files has, and behind them the fields of structs, which have a ``path``.
+    """Returns the union of the files' columns, followed by the fields of their structs, which have a ``path``.
 
     Args:
         open_file: takes a descriptor and the path of a file.
-        stated: the columns of a schema. Then these are returned, as far as the files have them, with what those tell.
+        stated: the user's schema. If given, only its columns that the files have are returned, with type details from
+            the files.
 
     Raises:
-        InputError: a file cannot be read or has no column of the first, or a column has types that do not go together.
+        InputError: a file cannot be read or shares no column with the first, or a column has incompatible types.
         UsageError: pyarrow is missing.
-        NeedsArrow: ``open_file`` returns footers, and these do not tell enough.
+        NeedsArrow: ``open_file`` returns footers, and they lack needed information.
     """
-    look = _Look(open_file)
+    resolver = _Look(open_file)
     schemas = dict[object, _Files]()
-    alike = _Files({}, [])  # those with the schema of the last file
+    last_group = _Files({}, [])  # the files with the same schema as the previous file
     with expect_footers(inputs):
         for source in inputs:
             if source.size is None:
-                raise InputError(f"columnar input from a pipe: {shown(source.path)}: save it as a file first")
-            fields = look.fields_of(source)
-            if not fields or fields != alike.fields:
-                alike = schemas.setdefault(tuple(fields.items()), _Files(fields, []))
-            alike.inputs.append(source)
+                raise InputError(
+                    f"columnar input from a pipe is not supported: {shown(source.path)}: save it as a file first"
+                )
+            fields = resolver.fields_of(source)
+            if not fields or fields != last_group.fields:
+                last_group = schemas.setdefault(tuple(fields.items()), _Files(fields, []))
+            last_group.inputs.append(source)
     groups = [files for files in schemas.values() if files.fields]
     paths = dict.fromkeys(path for files in groups for path in files.fields)
     if stated:
         kinds = {column.name: column.type for column in stated}
-        named = {".".join(path): path for path in sorted(paths, key=len, reverse=True)}
-        kinds = {path[0]: "json" for name, path in named.items() if name in kinds} | kinds
-        columns = [look.stated(named[name], kind, groups) for name, kind in kinds.items() if name in named]
-        return tuple([look.with_stored_types(column, groups) for column in columns])
+        path_by_name = {".".join(path): path for path in sorted(paths, key=len, reverse=True)}
+        kinds = {path[0]: "json" for name, path in path_by_name.items() if name in kinds} | kinds
+        columns = [
+            resolver.stated(path_by_name[name], kind, groups) for name, kind in kinds.items() if name in path_by_name
+        ]
+        return tuple([resolver.with_stored_types(column, groups) for column in columns])
     for files in groups[1:]:
         if files.fields.keys().isdisjoint(groups[0].fields):
             names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
             raise InputError(f"files have different columns: {names} have none in common: read them separately")
-    columns = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
-    columns = text_numbers_metadata.with_text_numbers(columns, list(look.text_numbers))
-    columns = [_as_guessed(look.with_stored_types(column, groups)) for column in columns]
-    whole = {column.name: column for column in columns if not column.path}  # a name with a point comes before a path
-    return (*whole.values(), *[column for column in columns if column.name not in whole])
+    columns = [
+        resolver.column(path, [group for group in groups if path in group.fields], len(schemas)) for path in paths
+    ]
+    columns = text_numbers_metadata.with_text_numbers(columns, list(resolver.text_numbers))
+    columns = [_as_guessed(resolver.with_stored_types(column, groups)) for column in columns]
+    top_level = {column.name: column for column in columns if not column.path}  # a dotted name wins over a nested field
+    return (*top_level.values(), *[column for column in columns if column.name not in top_level])
 
 
 def _as_guessed(column: Column) -> Column:
-    """Lets text stand for times or truth values as it does in CSV, so that a converted file gives the same answers."""
+    """Marks a text column as inferred, so that it may hold times or booleans and behaves as it did in CSV."""
     return replace(column, guessed=True) if column.type == "string" and not column.path else column
 
 
 def columns_and_inner(
-    stated: Sequence[Column], found: Sequence[Column]
+    stated: Sequence[Column], file_columns: Sequence[Column]
 ) -> tuple[tuple[Column, ...], tuple[Column, ...]]:
-    """Returns the columns of rows, and the fields of their structs.
+    """Merges the declared and the discovered columns. Returns the top-level columns and the nested fields.
 
     Args:
-        stated: the columns of a schema, if there is one. A struct with a field in it is a column, as in JSON.
-        found: by :func:`find_table_columns`; none if the files were not looked at.
+        stated: the user's schema, if any. As in JSON, declaring a field also adds its parent struct as a column.
+        file_columns: the result of :func:`find_table_columns`, or empty if the files were not inspected.
     """
-    known = {column.name: column for column in found}
-    names = {one.name: one.type for one in stated}
-    made = {} if stated else known
+    by_name = {column.name: column for column in file_columns}
+    declared_types = {column.name: column.type for column in stated}
+    merged = {} if stated else by_name
     for column in stated:
-        is_inner = len(column.path) > 1 and names.get(column.path[0]) == "json"
-        column = known.get(column.name) or replace(column, path=column.path if is_inner else ())
-        if column.path and column.path[0] in known:
-            made.setdefault(column.path[0], known[column.path[0]])
-        made[column.name] = column
-    return tuple([one for one in made.values() if not one.path]), tuple([one for one in made.values() if one.path])
+        is_inner = len(column.path) > 1 and declared_types.get(column.path[0]) == "json"
+        column = by_name.get(column.name) or replace(column, path=column.path if is_inner else ())
+        if column.path and column.path[0] in by_name:
+            merged.setdefault(column.path[0], by_name[column.path[0]])
+        merged[column.name] = column
+    return tuple([column for column in merged.values() if not column.path]), tuple(
+        [column for column in merged.values() if column.path]
+    )
 
 
 def as_growing(column: Column) -> Column:
-    """Returns a column of a stream. Files that are still to come may lack it, or have its first values."""
+    """Adapts a column for a stream: future files may lack it, or bring its first non-null values."""
     if column.is_empty:
         column = replace(column, type="string", unseen=True, arrow="", is_empty=False)
     return replace(column, optional=True)
 
 
 class _Look:
-    """Decides single columns. Where their types do not tell enough, it looks into the files.
+    """Determines the unified type of each column, reading the files where their schemas are not enough.
 
     Attributes:
-        text_numbers: the different values that the files so far have for ``text_numbers_metadata.KEY``.
+        text_numbers: the distinct values of ``text_numbers_metadata.KEY`` in the files read so far.
     """
 
     def __init__(self, open_file: Callable[[int, bytes], Described]) -> None:
@@ -152,7 +163,7 @@ class _Look:
         self.text_numbers: dict[bytes, None] = {}
 
     def fields_of(self, source: Input) -> dict[Path, FieldType]:
-        """Returns the types of a file's columns, with few calls, because there may be very many files."""
+        """Returns a file's column types. Local files take a fast path, because there may be very many."""
         if not source.copy:
             try:
                 fd = os.open(source.path, os.O_RDONLY | os.O_CLOEXEC)
@@ -160,7 +171,7 @@ class _Look:
                     return self._read_fields(fd, source.path)
                 finally:
                     os.close(fd)
-            except (OSError, InputError):  # the usual way says what is wrong, such as that the file has changed
+            except (OSError, InputError):  # retry below for a precise error, such as that the file has changed
                 pass
         with open_input(source.path, source.state) as fd:
             return self._read_fields(fd, source.path)
@@ -171,16 +182,22 @@ class _Look:
         return file.fields
 
     def _opened(self, files: _Files) -> Iterator[Described]:
+        """Opens each file of a group in turn, and closes it before the next."""
         for source in files.inputs:
             with open_input(source.path, source.state) as fd:
                 yield self._open_file(fd, source.path)
 
     def column(self, path: Path, groups: list[_Files], schemas: int) -> Column:
-        """Returns a column, given the files that have it, and how many schemas there are."""
+        """Returns a column with a type that fits all files.
+
+        Args:
+            groups: the groups of files that have the column.
+            schemas: the total number of distinct schemas. The column is optional if some of them lack it.
+        """
         name = ".".join(path)
         is_inner = len(path) > 1
         optional = len(groups) < schemas or is_inner
-        if len(groups) == 1 and _is_decided(field := groups[0].fields[path]):  # usual, and asked for each column
+        if len(groups) == 1 and _is_decided(field := groups[0].fields[path]):  # fast path for the common case
             return Column(
                 name, field.kind, path=path if is_inner else (), arrow=_name_of(field, field.kind), optional=optional
             )
@@ -188,16 +205,18 @@ class _Look:
         if not groups:
             return Column(name, "int", path=path if is_inner else (), arrow="null", optional=optional, is_empty=True)
         if len({files.fields[path].kind for files in groups}) > 1:
-            filled = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
-            groups = filled or groups[:1]
+            non_null = [files for files in groups if not all(file.is_null(path) for file in self._opened(files))]
+            groups = non_null or groups[:1]
             groups = self._without_markers(path, groups)
         kinds = {files.fields[path].kind: files.inputs[0] for files in reversed(groups)}
         kind = _common(list(kinds)) or ("json" if is_inner else "")
         if not kind:
-            (now, here), *_, (then, there) = kinds.items()
-            what = f"{name!r} is {now} in {shown(here.path)} and {then} in {shown(there.path)}"
+            (later_kind, later_file), *_, (earlier_kind, earlier_file) = kinds.items()
+            conflict = (
+                f"{name!r} is {later_kind} in {shown(later_file.path)} and {earlier_kind} in {shown(earlier_file.path)}"
+            )
             remedy = "read them separately, or list the columns you need, and their types, with --schema or schema="
-            raise InputError(f"files have different columns: {what}: {remedy}")
+            raise InputError(f"files have different columns: {conflict}: {remedy}")
         kind = self._widened(kind, path, groups)
         fields = [files.fields[path] for files in groups]
         arrow = _name_of(_common_field(fields), kind)
@@ -205,7 +224,10 @@ class _Look:
         return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
 
     def _without_markers(self, path: Path, groups: list[_Files]) -> list[_Files]:
-        """Leaves out files with only markers if the others have numbers, as CSV files do that were converted apart."""
+        """Returns only the files in which a column is numeric, if all others have only markers such as ``NA`` in it.
+
+        This happens when CSV files were converted separately. Otherwise returns all groups.
+        """
         numeric = [files for files in groups if files.fields[path].kind in NUMBERS]
         others = [files for files in groups if files.fields[path].kind not in NUMBERS]
         if numeric and all(file.has_only_markers(path) for files in others for file in self._opened(files)):
@@ -213,19 +235,19 @@ class _Look:
         return groups
 
     def stated(self, path: Path, kind: str, groups: list[_Files]) -> Column:
-        """Returns a column whose type the user states. In output it keeps that of the files, if it is such a one."""
-        found = [files.fields[path] for files in groups if path in files.fields]
+        """Returns a column with a declared type. In output it keeps the files' exact Arrow type, if that matches."""
+        fields = [files.fields[path] for files in groups if path in files.fields]
         is_inner = len(path) > 1
-        common = _common_field(found)
-        is_kept = common is not None and common.kind == narrow_type(kind) and not common.is_null
-        optional = len(found) < len(groups) or is_inner
-        arrow = _name_of(common, kind) if is_kept else ""
-        is_unified = kind == "json" and _layouts_differ(found)
+        common = _common_field(fields)
+        keeps_file_type = common is not None and common.kind == narrow_type(kind) and not common.is_null
+        optional = len(fields) < len(groups) or is_inner
+        arrow = _name_of(common, kind) if keeps_file_type else ""
+        is_unified = kind == "json" and _layouts_differ(fields)
         name = ".".join(path)
         return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
 
     def with_stored_types(self, column: Column, groups: list[_Files]) -> Column:
-        """Returns a column that says where it has ordered categories, and nested values that exceed 64 bits."""
+        """Returns the column annotated with the paths of its ordered categories and nested values over 64 bits."""
         path = column.path or (column.name,)
         stored: list[StoredType] = []
         for files in groups:
@@ -237,20 +259,21 @@ class _Look:
         return replace(column, stored_types=tuple(dict.fromkeys(stored))) if stored else column
 
     def _types_inside(self, path: Path, files: _Files) -> Iterator[StoredType]:
+        """Yields an entry for each leaf of a nested column that is an ordered category or does not fit in int64."""
         from mrcore.formats.arrow.arrow_leaves import value_types
 
-        for inside, arrow_type in value_types(files.fields[path].arrow):
+        for value_path, arrow_type in value_types(files.fields[path].arrow):
             leaf = field_type(arrow_type)
             if leaf.is_ordered or leaf.kind in WIDE_TYPES:
-                yield StoredType(inside, "ordered" if leaf.is_ordered else leaf.kind)
+                yield StoredType(value_path, "ordered" if leaf.is_ordered else leaf.kind)
             elif leaf.is_uint64 or (leaf.kind in DECIMALS and leaf.precision >= DECIMAL_DIGITS):
                 opened = cast("Iterator[TableFile]", self._opened(files))  # footers describe no nested columns
-                if any(units > INT_MAX for file in opened for units, _ in file.magnitudes(path, inside)):
+                if any(units > INT_MAX for file in opened for units, _ in file.magnitudes(path, value_path)):
                     decimals = WIDE_DECIMALS[leaf.scale] if leaf.precision <= WIDE_DIGITS else "json"
-                    yield StoredType(inside, "uint64" if leaf.is_uint64 else decimals)
+                    yield StoredType(value_path, "uint64" if leaf.is_uint64 else decimals)
 
     def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
-        """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""
+        """Returns a wide type for an int or decimal column if its values or sum may overflow int64, else ``kind``."""
         digits = max([files.fields[path].precision for files in groups])
         if kind == "int":
             groups = [files for files in groups if files.fields[path].is_uint64]
@@ -268,30 +291,30 @@ class _Look:
                     units = magnitude * 10 ** (places - scale)
                     largest = max(largest, units)
                     total = total + units * rows
-        is_summed = places and digits > DECIMAL_DIGITS  # numbers without places are mostly ids
+        is_summed = places and digits > DECIMAL_DIGITS  # decimals with scale 0 are mostly IDs
         if (total if is_summed else largest) <= INT_MAX:
             return kind
         return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
 
 
 def _is_decided(field: FieldType) -> bool:
-    """Whether a column has a type of its files whatever their values are."""
+    """Whether a field's column type follows from the schema alone, without reading its values."""
     return not (field.is_null or field.is_uint64) and field.precision < DECIMAL_DIGITS
 
 
-def _common_field(found: list[FieldType]) -> FieldType | None:
-    """Returns a type that has the values of all of these; None if there is none, or it is the plain one."""
-    different = list(dict.fromkeys([one for one in found if not one.is_null] or found))
-    if len(different) == 1:
-        return different[0]
-    if isinstance(different[0].arrow, str):
+def _common_field(fields: list[FieldType]) -> FieldType | None:
+    """Returns a common supertype of the fields, or None if there is none or the column's default type applies."""
+    distinct = list(dict.fromkeys([field for field in fields if not field.is_null] or fields))
+    if len(distinct) == 1:
+        return distinct[0]
+    if isinstance(distinct[0].arrow, str):
         raise NeedsArrow
-    common = common_type([one.arrow for one in different])
+    common = common_type([field.arrow for field in distinct])
     return None if common is None else field_type(common)
 
 
 def _layouts_differ(fields: list[FieldType]) -> bool:
-    """Whether the values of some types differ in more than how Arrow holds them."""
+    """Whether the types differ in their logical structure, and not only in their Arrow representation."""
     arrow_types = dict.fromkeys([field.arrow for field in fields if not field.is_null])
     if len(arrow_types) < 2:
         return False
@@ -300,17 +323,17 @@ def _layouts_differ(fields: list[FieldType]) -> bool:
     return len(set(map(layout_of, arrow_types))) > 1
 
 
-def _name_of(found: FieldType | None, kind: str) -> str:
-    """Returns what ``Column.arrow`` has for a type."""
-    if found is None:
+def _name_of(field: FieldType | None, kind: str) -> str:
+    """Encodes a field's type for ``Column.arrow``. Returns an empty string for the default type of ``kind``."""
+    if field is None:
         return ""
-    if isinstance(found.arrow, str):
-        return "" if found.arrow == plain_name(kind) else found.arrow
-    return name_of(found.arrow, kind)
+    if isinstance(field.arrow, str):
+        return "" if field.arrow == plain_name(kind) else field.arrow
+    return name_of(field.arrow, kind)
 
 
 def _common(kinds: list[str]) -> str:
-    """Returns the type that all of these can be read as; empty if there is none."""
+    """Returns a column type that all of these types can be read as, or an empty string if there is none."""
     if len(kinds) == 1:
         return kinds[0]
     if all(kind in ("date", "timestamp") for kind in kinds):

@@ -22,7 +22,7 @@ KEY = b"mrcore.text_numbers"
 
 
 class _TextNumbers(msgspec.Struct, omit_defaults=True):
-    """The attributes of a :class:`mrcore.formats.row_form.Column` that have the same names."""
+    """The metadata of one column. The fields mean the same as in :class:`mrcore.formats.row_form.Column`."""
 
     numbers: Literal["int", "float"]
     markers: tuple[str, ...] = ()
@@ -30,7 +30,7 @@ class _TextNumbers(msgspec.Struct, omit_defaults=True):
 
 
 def metadata_of(columns: Sequence[Column]) -> dict[bytes, bytes] | None:
-    """Returns the metadata of a file with these columns; None if it needs none."""
+    """Returns the file metadata that lists the numeric text columns, or None if there are no such columns."""
     entries = {
         column.name: _TextNumbers("int" if column.numbers == "int" else "float", column.markers, column.separators)
         for column in columns
@@ -40,7 +40,11 @@ def metadata_of(columns: Sequence[Column]) -> dict[bytes, bytes] | None:
 
 
 def with_text_numbers(columns: Sequence[Column], values: Sequence[bytes]) -> list[Column]:
-    """Returns columns with what all files say of their text, given the different values that they have for the key."""
+    """Returns the columns, marking as numeric text those that the metadata of every file lists as such.
+
+    Args:
+        values: the distinct values of :data:`KEY` in the files.
+    """
     try:
         files = [msgspec.json.decode(value, type=dict[str, _TextNumbers]) for value in values]
     except (msgspec.MsgspecError, UnicodeDecodeError):  # a file lacks the key, or another program has changed it
