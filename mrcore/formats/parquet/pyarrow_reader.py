@@ -260,20 +260,20 @@ class TableFile:
             path = self.path_of(column)
             name = ".".join(column.path) or column.name
             if not path and not column.optional:
-                known = did_you_mean(name, self.types, f"its columns are {', '.join(self.types)}")
-                raise InputError(f"no column {name!r}: {shown(self._path)}{known}")
+                hint = did_you_mean(name, self.types, f"its columns are {', '.join(self.types)}")
+                raise InputError(f"no column {name!r}: {shown(self._path)}{hint}")
             if not path:
                 report_missing(name, self._path)
             if not path or column.type == "json" or column.arrow.startswith(STORED):
                 continue
-            known = type_of_array(self._arrow.types, self._type_at(path))
+            stored_type = type_of_array(self._arrow.types, self._type_at(path))
             if self._type_at(path) == interval_type() and column.type in ("string", "binary"):
                 continue
-            if known == "string" and column.type in NUMBERS and self.has_only_markers(path):
+            if stored_type == "string" and column.type in NUMBERS and self.has_only_markers(path):
                 continue
-            if column.type not in (known, *_BECOMES.get(known, ())) and not self.is_null(path):
-                what = f"{shown(self._path)}: {name!r} is {known}, not {column.type}"
-                raise InputError(f"column type mismatch: {what}: state its actual type")
+            if column.type not in (stored_type, *_BECOMES.get(stored_type, ())) and not self.is_null(path):
+                mismatch = f"{shown(self._path)}: {name!r} is {stored_type}, not {column.type}"
+                raise InputError(f"column type mismatch: {mismatch}: state its actual type")
 
     def columns_of(self, batch: Batch, columns: Sequence[Column], rows: Sequence[int] | None = None) -> list[Any]:
         """Returns the arrays of these columns in their stored types, limited to the indices ``rows`` if given."""

@@ -294,7 +294,9 @@ class _Look:
         is_summed = places and digits > DECIMAL_DIGITS  # decimals with scale 0 are mostly IDs
         if (total if is_summed else largest) <= INT_MAX:
             return kind
-        return "uint64" if kind == "int" else WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
+        if kind == "int":
+            return "uint64"
+        return WIDE_DECIMALS[places] if largest < 10**WIDE_DIGITS else "json"
 
 
 def _is_decided(field: FieldType) -> bool:
