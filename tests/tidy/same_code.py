@@ -14,6 +14,7 @@ import itertools
 import re
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from keyword import iskeyword
 from pathlib import Path
@@ -130,7 +131,11 @@ def compare_python(old_path, new_path, renamed):
 
 def _assembly_words(path):
     """Returns the words of a file's assembly, with a number in place of each symbol that only this file sees."""
+    if path.name.endswith("_impl.h"):  # a template, which compiles only inside a file that instantiates it
+        sources = [source for source in sorted(path.parent.glob("*.c")) if f'{path.name}"' in source.read_text()]
+        return [word for source in sources for word in _assembly_words(source)]
     options = ["-std=c11", "-D_GNU_SOURCE", "-DNDEBUG", "-w", "-fkeep-inline-functions", f"-I{path.parents[1]}"]
+    options.append(f"-I{sysconfig.get_path('include')}")
     assembly = subprocess.check_output(["gcc", *options, "-S", "-o", "-", "-xc", path], text=True)
     assembly = re.sub(r"(?m)^#.*", "", assembly)
     assembly = re.sub(r'(\t\.align 8\n)?(\.LC\d+:)\s+\.string\s+".* .*"', rf"\2 {MESSAGE}", assembly)
