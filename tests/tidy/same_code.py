@@ -135,7 +135,7 @@ def _assembly_words(path):
         sources = [source for source in sorted(path.parent.glob("*.c")) if f'{path.name}"' in source.read_text()]
         return [word for source in sources for word in _assembly_words(source)]
     options = ["-std=c11", "-D_GNU_SOURCE", "-DNDEBUG", "-w", "-fkeep-inline-functions", f"-I{path.parents[1]}"]
-    options.append(f"-I{sysconfig.get_path('include')}")
+    options += [f"-I{sysconfig.get_path('include')}", '-DMR_KERNELS=""']  # for kernels/_library.c
     assembly = subprocess.check_output(["gcc", *options, "-S", "-o", "-", "-xc", path], text=True)
     assembly = re.sub(r"(?m)^#.*", "", assembly)
     assembly = re.sub(r'(\t\.align 8\n)?(\.LC\d+:)\s+\.string\s+".* .*"', rf"\2 {MESSAGE}", assembly)
