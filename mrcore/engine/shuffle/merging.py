@@ -1,8 +1,8 @@
-"""Merges any number of runs within a given amount of memory.
+"""A multi-pass external merge: merges any number of sorted runs within a memory budget.
 
-A merge holds one block of each of its runs. The memory, the number of descriptors and FAN_IN_MAX limit how many runs
-it can take. If there are more, earlier passes merge them into fewer. They merge only neighbours, so that the order of
-the runs is preserved. The first pass merges only as many runs as necessary for the last one to take the rest (Knuth,
+A merge holds one block of each run. Its fan-in is limited by the memory, the number of file descriptors and FAN_IN_MAX.
+If there are more runs, intermediate passes reduce their number. These merge only adjacent runs, which preserves the
+order of the runs. The first pass merges only as many runs as necessary for the final merge to take the rest (Knuth,
 TAOCP volume 3, section 5.4.9: the short merges come first). Runs of unsorted buckets are read within the same limits.
 """
 
@@ -27,13 +27,16 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.storage.intermediate.runfile import Extent
 
-FAN_IN_MAX = 512  # nine comparisons per record
-RUN_BYTES = 4 << 10  # held for each run in addition to its block
+FAN_IN_MAX = 512  # the maximum number of runs per merge, which costs nine comparisons per record
+RUN_BYTES = 4 << 10  # the memory overhead of each run, in addition to its block
 OUT_BYTES = 1 << 20  # size of the output buffer, if it fits into an eighth of the memory
 
 
 class RunSegment(NamedTuple):
-    """A segment of a run file: one run of a partition. With ``keys`` only their range of it, which is in ``extent``."""
+    """One run of a partition, stored as a segment of a run file.
+
+    If ``keys`` is set, only that key range is read, from the blocks that ``extent`` locates.
+    """
 
     path: bytes
     segment: Segment
@@ -42,7 +45,7 @@ class RunSegment(NamedTuple):
 
     @property
     def name(self) -> str:
-        """What an error calls it."""
+        """The run's location, for error messages."""
         return f"{shown(self.path)}, segment at byte {self.segment.offset}"
 
     @property
@@ -68,16 +71,17 @@ def find_runs(paths: tuple[bytes, ...], partition: int) -> list[RunSegment]:
     """Returns the partition's runs in all of the files, in the order of the files.
 
     Raises:
-        CorruptionError, InputError: a file is damaged, or missing.
+        CorruptionError, InputError: a file is corrupt or missing.
     """
-    found = []
+    runs = []
     for path in paths:
         with RunReader(path) as reader:
-            found += _runs_in(reader, partition, None)
-    return found
+            runs += _runs_in(reader, partition, None)
+    return runs
 
 
 def _runs_in(reader: RunReader, partition: int, keys: KeyRange | None) -> list[RunSegment]:
+    """Returns a partition's runs in one file. With a key range, omits the runs that have no block in that range."""
     segments = reader.segments(partition)
     if keys is None or keys.is_whole:
         return [RunSegment(reader.path, segment) for segment in segments]
@@ -90,76 +94,92 @@ def _blocks_of(reader: RunReader, run: RunSegment, buffer: memoryview | None) ->
     if run.keys is None or run.extent is None:
         yield from reader.blocks(run.segment, buffer=buffer)
         return
-    (start, _, last, stop) = run.extent
+    (start, _, tail_start, stop) = run.extent
     keys = run.keys
-    if reader.kind == "buckets":  # whose reader drops these records itself
+    if reader.kind == "buckets":  # the bucket reader filters by key range itself
         yield from reader.blocks(run.segment, (start, stop))
         return
     has_begun = False
     is_sum = reader.kind == "sum"
-    for between, bound in ((start, last), None), ((last, stop), keys.stop):
-        for block in reader.blocks(run.segment, between):
+    # Trim the leading blocks until the start key is reached. Only the blocks from tail_start on can hold keys past the
+    # range.
+    for byte_range, stop_key in ((start, tail_start), None), ((tail_start, stop), keys.stop):
+        for block in reader.blocks(run.segment, byte_range):
             if not has_begun:
                 block = memoryview(block)[find_key(block, keys.start, is_sum) :]
                 has_begun = len(block) > 0
-            yield block if bound is None else memoryview(block)[: find_key(block, bound, is_sum)]
+            yield block if stop_key is None else memoryview(block)[: find_key(block, stop_key, is_sum)]
             del block
 
 
 def merge_memory(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:
-    """Returns the bytes that a merge of these runs holds.
+    """Returns the peak bytes of memory that merging these runs needs.
 
-    The merge holds one block of each run. While it reads a block, it also holds the block's compressed form. The output
-    buffer may hold one record as large as the largest block. A record of postings may be as large as all blocks
-    together, and is held three times while its buffer doubles. States of aggregates are folded before they take more
-    than twice as much as those of one run. Of buckets, it holds those that it sorts, and the last key before them.
+    The merge holds one block of each run, and the compressed form of the block being read. The output buffer may hold
+    one record as large as the largest block. Three kinds of runs need more:
+
+    - A record of postings may be as large as all blocks together, and is held three times while its buffer doubles.
+    - Aggregate states are combined before they reach twice the size of one run's states.
+    - For unsorted buckets, the merge holds the buckets being sorted, and the last key before them.
     """
-    blocks = [run.segment.block_max for run in runs]
-    return _merge_memory(sum(blocks) + RUN_BYTES * len(runs), max(blocks, default=0), len(runs), limits, kind)
+    block_sizes = [run.segment.block_max for run in runs]
+    return _merge_memory(sum(block_sizes) + RUN_BYTES * len(runs), max(block_sizes, default=0), len(runs), limits, kind)
 
 
-def _merge_memory(held: int, largest: int, count: int, limits: Limits, kind: str) -> int:
+def _merge_memory(input_bytes: int, block_max: int, run_count: int, limits: Limits, kind: str) -> int:
+    """Returns the peak memory of a merge whose input buffers total ``input_bytes``; see :func:`merge_memory`."""
     if kind == "buckets":
         from mrcore.kernels.shuffle import buckets
 
-        return held + count * buckets.RUN_BYTES + 3 * largest + _load_bytes(count, limits) + limits.out_bytes
-    record = {"posting": largest if count == 1 else 3 * held, "states": 3 * largest}.get(kind, largest)
-    return held + largest + record + limits.out_bytes
+        return (
+            input_bytes
+            + run_count * buckets.RUN_BYTES
+            + 3 * block_max
+            + _load_bytes(run_count, limits)
+            + limits.out_bytes
+        )
+    record_bytes = {"posting": block_max if run_count == 1 else 3 * input_bytes, "states": 3 * block_max}.get(
+        kind, block_max
+    )
+    return input_bytes + block_max + record_bytes + limits.out_bytes
 
 
 def _load_bytes(runs: int, limits: Limits) -> int:
+    """Returns the memory into which a bucket reader loads and sorts the buckets of this number of runs."""
     from mrcore.kernels.shuffle.buckets import load_bytes
 
     return load_bytes(runs, limits.memory // 8)
 
 
 def fan_in(runs: list[RunSegment], limits: Limits, kind: str = "sum") -> int:
-    """Returns how many of the runs, from the first on, can be merged at once."""
+    """Returns how many of the leading runs one merge can read within the limits."""
     files: set[bytes] = set()
-    held = 0
-    largest = 0
+    input_bytes = 0
+    block_max = 0
     count = 0
     for run in runs[: limits.runs]:
-        held += run.segment.block_max + RUN_BYTES
-        largest = max(largest, run.segment.block_max)
+        input_bytes += run.segment.block_max + RUN_BYTES
+        block_max = max(block_max, run.segment.block_max)
         files.add(run.path)
-        if _merge_memory(held, largest, count + 1, limits, kind) > limits.memory or len(files) > limits.files:
+        if _merge_memory(input_bytes, block_max, count + 1, limits, kind) > limits.memory or len(files) > limits.files:
             break
         count += 1
     return count
 
 
 class Merging:
-    """Merges runs of one partition; a context manager that removes its intermediate files.
+    """Merges the runs of one partition, in several passes if necessary.
+
+    As a context manager, it removes its intermediate files on exit.
 
     Args:
-        name: the intermediate files are called ``name.merge-N``.
-        states: what the records of kind ``states`` consist of.
-        keeps_first: of records with equal keys, only the first is kept.
-        numbers: for ``N``, if a task has several merges at once.
+        name: the path prefix of the intermediate files, which are called ``name.merge-N``.
+        states: the layout of the aggregate states, for records of kind ``states``.
+        keeps_first: whether to keep only the first of the records with equal keys.
+        numbers: a shared counter for ``N``, if a task runs several merges at once.
 
     Attributes:
-        bytes_in: of the runs that it was given.
+        bytes_in: the total size of the input runs.
     """
 
     def __init__(
@@ -185,28 +205,30 @@ class Merging:
         self.name = name
         self.disk = disk
         self._numbers = numbers or itertools.count()
-        self._temporary: dict[bytes, int] = {}  # path -> bytes
+        self._temporary: dict[bytes, int] = {}  # the size of each intermediate file, by path
         self._readers: dict[bytes, RunReader] = {}  # the open files
         self.bytes_in = sum(run.size for run in runs)
 
     def add(self, paths: Sequence[bytes], partition: int, keys: KeyRange | None = None) -> None:
-        """Appends the runs of a partition in these files, or a key range of them. Files stay open for the merge.
+        """Appends a partition's runs from the given files, optionally limited to a key range.
+
+        The files stay open for the merge, as far as the limits allow.
 
         Raises:
-            CorruptionError, InputError: a file is damaged, or missing.
+            CorruptionError, InputError: a file is corrupt or missing.
         """
         for path in paths:
             if len(self._readers) >= min(self.limits.files, self.limits.runs):
                 self.close_files()
             was_open = path in self._readers
-            found = _runs_in(self._reader(path), partition, keys)
-            if not found and not was_open:
+            file_runs = _runs_in(self._reader(path), partition, keys)
+            if not file_runs and not was_open:
                 self._readers.pop(path).close()
-            self.runs += found
-            self.bytes_in += sum(run.size for run in found)
+            self.runs += file_runs
+            self.bytes_in += sum(run.size for run in file_runs)
 
     def restart(self, paths: Sequence[bytes], partition: int) -> None:
-        """Replaces the runs, which have been read, by those of another partition."""
+        """Replaces the current runs, which must have been consumed, with the runs of another partition."""
         if self._temporary:  # else the files can stay open
             self.__exit__()
         self.runs = []
@@ -223,16 +245,23 @@ class Merging:
             self._readers.popitem()[1].close()
 
     def final(self, emit: str, value_min: int | None, out_bytes: int | None = None) -> Merge:
-        """Runs as many passes as are needed, and returns the last merge."""
+        """Runs any intermediate passes that are needed, and returns the final merge as an iterator of chunks.
+
+        Args:
+            emit: the output format; see :class:`mrcore.kernels.shuffle.merge.Merge`.
+            value_min: keys whose total is below this are dropped. None keeps all keys.
+            out_bytes: the size of the output buffer. The default comes from the limits.
+        """
         self._merge_to_fit()
         return self._merge(self.runs, emit, value_min, out_bytes or self.limits.out_bytes)
 
     def sorted_buckets(self) -> BucketReader:
-        """Does :meth:`final` for runs of the kind ``buckets``."""
+        """Runs any intermediate passes that are needed, and returns a reader that sorts runs of kind ``buckets``."""
         self._merge_to_fit()
         return self._sort(self.runs, min(self.limits.out_bytes, BLOCK_SIZE))
 
     def _merge_to_fit(self) -> None:
+        """Runs intermediate passes until a single merge can read all remaining runs."""
         passes = 1
         while self._over(self.runs):
             self.close_files()
@@ -241,18 +270,19 @@ class Merging:
         self.passes = max(self.passes, passes)
 
     def _over(self, runs: list[RunSegment]) -> int:
-        """Returns by how many runs these are too many for one merge."""
+        """Returns the number of runs in excess of the fan-in of one merge."""
         return len(runs) - fan_in(runs, self.limits, self.kind)
 
     def _pass(self) -> None:
-        """Merges neighbours into fewer runs, from the first on, and stops when one merge can take what there is."""
+        """Merges groups of adjacent runs from the front, and stops as soon as one merge can read all that remain."""
         runs = self.runs
         merged = list[RunSegment]()
-        while runs and (over := self._over(merged + runs)):
-            many = fan_in(runs, self.limits, self.kind)
-            if many < min(2, len(runs)):  # merging other runs first would not make a record smaller
+        while runs and (excess := self._over(merged + runs)):
+            group_max = fan_in(runs, self.limits, self.kind)
+            if group_max < min(2, len(runs)):  # merging other runs first would not make a record smaller
                 raise self._too_large(runs[:2])
-            group = runs[: min(many, 1 + over)]
+            # Merging n runs removes n - 1, so a group of 1 + excess is enough.
+            group = runs[: min(group_max, 1 + excess)]
             merged += self._merge_to_file(group)
             runs = runs[len(group) :]
         self.runs = merged + runs
@@ -265,15 +295,18 @@ class Merging:
         )
 
     def next_path(self) -> bytes:
-        """Returns an unused name for an intermediate file, of the kind that is removed after a crash."""
+        """Returns an unused path for an intermediate file, named so that crash cleanup removes it."""
         return b"%s.merge-%d" % (self.name, next(self._numbers))
 
     def _merge_to_file(self, group: list[RunSegment]) -> list[RunSegment]:
-        """Returns the merged run; none if the runs had no record in their key range."""
+        """Merges a group of runs into an intermediate file, and removes the intermediate files that it replaces.
+
+        Returns a list with the new run, which is empty if the runs had no record in their key range.
+        """
         if len(group) == 1:
             return group
         path = self.next_path()
-        # a chunk is a block
+        # Each output chunk of the merge becomes one block of the file.
         size = min(self.limits.out_bytes, BLOCK_SIZE)
         is_sorted = self.kind != "buckets"
         merge = self._merge(group, "records", None, size) if is_sorted else self._sort(group, size, as_chunks=True)
@@ -289,6 +322,7 @@ class Merging:
             return _runs_in(reader, partition, None)
 
     def _merge(self, runs: list[RunSegment], emit: str, value_min: int | None, out_bytes: int) -> Merge:
+        """Returns a native merge of sorted runs, and updates the peak memory."""
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
         return Merge(
             self.blocks_of(runs),
@@ -302,14 +336,15 @@ class Merging:
         )
 
     def _sort(self, runs: list[RunSegment], out_bytes: int, *, as_chunks: bool = False) -> BucketReader:
+        """Returns a native reader that sorts the buckets of unsorted runs, and updates the peak memory."""
         from mrcore.kernels.shuffle.buckets import BucketReader
 
         self.memory_peak = max(self.memory_peak, merge_memory(runs, self.limits, self.kind))
-        largest = max([run.segment.block_max for run in runs], default=0)
+        block_max = max([run.segment.block_max for run in runs], default=0)
         start, stop = next(((run.keys.start, run.keys.stop) for run in runs if run.keys is not None), (b"", None))
         return BucketReader(
             self.blocks_of(runs),
-            largest,
+            block_max,
             _load_bytes(len(runs), self.limits),
             out_bytes,
             as_chunks=as_chunks,
@@ -324,7 +359,8 @@ class Merging:
         """Opens the files of some runs, and returns an iterator over the blocks of each.
 
         Args:
-            buffers: none, or one for each run; see :meth:`mrcore.storage.intermediate.runfile.RunReader.blocks`.
+            buffers: empty, or a read buffer for each run; see
+                :meth:`mrcore.storage.intermediate.runfile.RunReader.blocks`.
         """
         blocks = []
         for index, run in enumerate(runs):
@@ -335,7 +371,7 @@ class Merging:
         return blocks
 
     def _remove(self, path: bytes) -> None:
-        """Removes a file if it is an intermediate one of this object, and returns its bytes to the disk budget."""
+        """Removes a file if it is one of this merge's intermediate files, and releases its disk budget."""
         if path in self._temporary:
             os.unlink(path)
             size = self._temporary.pop(path)

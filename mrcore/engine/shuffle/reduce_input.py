@@ -1,4 +1,4 @@
-"""Opens what a reduce task merges: its partition of every run file, or a key range of that partition."""
+"""Opens the input of a reduce task: its partition of every run file, or a key range of that partition."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskSpec
     from mrcore.kernels.groupby.grouping import States
 
-DESCRIPTORS_KEPT = 12  # for other things than run files, beside those that are open already
+DESCRIPTORS_KEPT = 12  # descriptors reserved for uses other than run files, in addition to those already open
 
 
 @contextlib.contextmanager
 def open_merge(spec: TaskSpec, env: TaskEnv, memory: int, kind: str, states: States | None = None) -> Iterator[Merging]:
-    """Returns the merge of a task's runs, which holds at most ``memory`` bytes.
+    """Yields the merge of a reduce task's runs, which uses at most ``memory`` bytes.
 
     Raises:
-        CorruptionError, InputError: a run file is damaged, or missing.
+        CorruptionError, InputError: a run file is corrupt or missing.
     """
     source = spec.source
     assert isinstance(source, RunSource)
@@ -37,10 +37,10 @@ def open_merge(spec: TaskSpec, env: TaskEnv, memory: int, kind: str, states: Sta
 
 
 def kind_of_runs(spec: TaskSpec, env: TaskEnv) -> str | None:
-    """Returns the kind of a task's run files, which is the same for all of them; None if there is no file.
+    """Returns the record kind that all of a task's run files share, or None if there is no file.
 
     Raises:
-        CorruptionError, InputError: the first file is damaged, or missing.
+        CorruptionError, InputError: the first file is corrupt or missing.
     """
     source = spec.source
     assert isinstance(source, RunSource)
@@ -52,6 +52,7 @@ def kind_of_runs(spec: TaskSpec, env: TaskEnv) -> str | None:
 
 
 def _run_files(source: RunSource, env: TaskEnv, partition: int) -> tuple[bytes, ...]:
-    before = [env.run_file(name, partition, source.keys) for name in source.names]
-    behind = [env.run_file(name, partition, source.keys) for name in source.behind]
-    return (*before, *env.runs, *behind)
+    """Returns the paths of a task's run files, in the order in which they are merged."""
+    leading = [env.run_file(name, partition, source.keys) for name in source.names]
+    trailing = [env.run_file(name, partition, source.keys) for name in source.behind]
+    return (*leading, *env.runs, *trailing)

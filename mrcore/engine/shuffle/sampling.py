@@ -1,11 +1,11 @@
-"""Samples the input of a job at evenly spaced places, and chooses the splitters of range partitions from the keys.
+"""Samples a job's input at evenly spaced offsets, and chooses the splitters of range partitions from the keys.
 
-The splitters decide how even the partitions are. They never change the output, because the partitions, one after the
-other, always hold all keys in order. :mod:`mrcore.engine.shuffle.bucket_sampling` makes the buckets of words and lines
-from the same places, and :mod:`mrcore.engine.rows.row_sampling` reads rows there.
+The splitters affect only the balance of the partitions. They never change the output, because the concatenated
+partitions always hold all keys in order. :mod:`mrcore.engine.shuffle.bucket_sampling` and
+:mod:`mrcore.engine.rows.row_sampling` choose their offsets in the same way.
 
-A resumed job samples again, and must find the splitters of its first run. So whatever changes the sample of a plain
-file must raise ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`.
+A resumed job samples again, and must compute the same splitters as its first run. Any change to the sample of an
+uncompressed file must therefore increment ``TEXT_REVISION`` in :mod:`mrcore.runtime.identity`.
 """
 
 from __future__ import annotations
@@ -35,9 +35,10 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction
     from mrcore.formats.discovery.inputs import Input
 
+# The number of sampled offsets, and the bytes read at each.
 PLACES = 24
 PLACE_BYTES = 8 << 10
-PLACE_MEMORY = 64 << 20  # bytes that the n-grams of one place may take
+PLACE_MEMORY = 64 << 20  # the memory budget for the n-grams at one offset
 
 
 def plan_splitters(inputs: Sequence[Input], partitions: int, keys: KeyExtraction) -> tuple[bytes, ...]:
@@ -48,7 +49,7 @@ def plan_splitters(inputs: Sequence[Input], partitions: int, keys: KeyExtraction
 
 
 def splitters_of(keys: Iterable[bytes], partitions: int) -> tuple[bytes, ...]:
-    """Returns at most ``partitions - 1`` of the keys, which divide them evenly, in order."""
+    """Returns at most ``partitions - 1`` distinct, evenly spaced quantiles of the keys, in ascending order."""
     ordered = sorted(keys)
     cuts = {ordered[len(ordered) * p // partitions] for p in range(1, partitions)} if ordered else set()
     return tuple(sorted(cuts))
@@ -58,18 +59,18 @@ def splitters_of(keys: Iterable[bytes], partitions: int) -> tuple[bytes, ...]:
 
 
 def sample_keys(inputs: Sequence[Input], keys: KeyExtraction, count: int, size: int) -> set[bytes]:
-    """Returns the distinct keys in ``size`` bytes at each of ``count`` places."""
+    """Returns the distinct keys in ``size`` bytes at each of ``count`` evenly spaced offsets of the inputs."""
     return keys_in((place.read(size) for place in open_places(inputs, count, size, keys.recoding or "")), keys)
 
 
 def keys_in(texts: Iterable[bytes], keys: KeyExtraction) -> set[bytes]:
-    """Returns the distinct keys in pieces of text. Those that are cut off at an end still serve as splitters."""
-    if keys.decoding:  # a piece may begin and end inside a character
+    """Returns the distinct keys in samples of text. Keys truncated at a sample's edge are still valid splitters."""
+    if keys.decoding:  # a sample may begin or end inside a character
         keys = replace(keys, decoding=keys.decoding.replace(":strict", ":replace"))
     collector = KeyCollector(keys)
     feed = KeyFeed(keys, collector)
     for text in texts:
-        with contextlib.suppress(TokenTooLong):  # a task reports it, with its place
+        with contextlib.suppress(TokenTooLong):  # a task will report it, with its location
             feed.feed(text, 0, len(text), True)
     return collector.seen
 
@@ -93,29 +94,29 @@ class KeyCollector:
         return stop
 
 
-# ---- places ----
+# ---- sample positions ----
 
 
 class Place(NamedTuple):
-    """A position in the text of an input."""
+    """A sampled position in the text of an input."""
 
     document: int  # index of the input
     offset: int
-    size: int  # of the file, as far as the job reads it: one that grows has more
-    text: int | bytes  # a descriptor of the file, or the first bytes of a compressed one
+    size: int  # the file size as planned; a growing file may be longer by now
+    text: int | bytes  # the file's descriptor, or the start of the decompressed text of a compressed file
 
     def read(self, most: int) -> bytes:
-        """Returns up to so many bytes from here on."""
+        """Returns up to ``most`` bytes of text, starting at this position."""
         if isinstance(self.text, bytes):
             return self.text[self.offset : self.offset + most]
         return read_at(self.text, min(most, self.size - self.offset), self.offset)
 
 
 def sampled_offsets(inputs: Sequence[Input], count: int) -> Iterator[tuple[int, Input, range]]:
-    """Spreads up to ``count`` places evenly over the bytes of all inputs whose size is known.
+    """Spreads up to ``count`` sample offsets evenly over the bytes of all inputs of known size.
 
     Yields:
-        The index of each input that gets some of them, the input, and their offsets in it.
+        For each input that has any of them: its index, the input, and the offsets within it.
     """
     if not count:
         return
@@ -128,22 +129,25 @@ def sampled_offsets(inputs: Sequence[Input], count: int) -> Iterator[tuple[int, 
 
 
 def sampled_ranges(inputs: Sequence[Input], count: int, size: int, behind: int = 0) -> Iterator[tuple[bytes, int, int]]:
-    """Yields what a sampler reads at ``count`` places, for :func:`expect_samples`.
+    """Yields the (path, start, stop) ranges that sampling ``count`` offsets reads, for :func:`expect_samples`.
+
+    A compressed file is only sampled at its start.
 
     Args:
-        size, behind: bytes after and before each place. Of a compressed file, all places are at its beginning.
+        size: the bytes read after each offset.
+        behind: the bytes read before each offset.
     """
     for _, source, offsets in sampled_offsets(inputs, count):
         if source.packing or source.bytes < LOOK_BYTES:
             yield source.path, 0, max(LOOK_BYTES, len(offsets) * size)
         else:
-            yield from [(source.path, at - behind, at + size) for at in offsets]
+            yield from [(source.path, offset - behind, offset + size) for offset in offsets]
 
 
 def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = "") -> Iterator[Place]:
-    """Yields up to ``count`` places, each valid until the next one.
+    """Yields up to ``count`` evenly spaced sample positions. Each is readable until the next is yielded.
 
-    A compressed file can only be read from its beginning, so its places are moved there, ``size`` bytes apart.
+    A compressed file can only be read from its start, so its positions are moved there, ``size`` bytes apart.
     """
     with expect_samples(sampled_ranges(inputs, count, size)):
         for document, source, offsets in sampled_offsets(inputs, count):
@@ -151,18 +155,22 @@ def open_places(inputs: Sequence[Input], count: int, size: int, encoding: str = 
                 continue
             with open_input(source.path) as fd, reading(source.path):
                 head = _decompressed_head(source, fd, (len(offsets) + 1) * size, encoding)
-                for at in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
-                    yield Place(document, at, source.bytes, fd if head is None else head)
+                for offset in offsets if head is None else range(0, len(head), size)[: len(offsets)]:
+                    yield Place(document, offset, source.bytes, fd if head is None else head)
 
 
 def _decompressed_head(source: Input, fd: int, size: int, encoding: str) -> bytes | None:
-    """Returns the first bytes of a compressed or recoded text; None for a plain file. Tasks report what is damaged."""
+    """Returns the first ``size`` bytes of text of a compressed or transcoded file, or None for a plain file.
+
+    Returns empty bytes for a corrupt file, because a task will report the error.
+    """
     try:
-        if not source.packing and not source.raw and source.bytes < LOOK_BYTES:  # the planner has not looked at it
+        # The planner does not inspect small files.
+        if not source.packing and not source.raw and source.bytes < LOOK_BYTES:
             source = source._replace(packing=packing_of(source.path, read_at(fd, HEAD_BYTES, 0)))
         if not source.packing:
             return None
-        if large_window(source.packing):  # only a task checks that there is memory for it
+        if large_window(source.packing):  # skip it, because only tasks check that such a window fits into memory
             return b""
         head = memoryview(bytearray(size))
         filled = 0

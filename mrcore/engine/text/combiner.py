@@ -1,14 +1,16 @@
-"""Turns text into runs of counts within a budget, with the combiner table and a buffer.
+"""The map-side combiner for text: counts tokens within a memory budget, and writes the counts as runs.
 
-A table that is small enough to be fast counts the tokens. When it is full, its keys go to the buffer. When that is
-full, it is written as a run, and both start again in the same memory. If the input could be sampled, the buffer only
-distributes the keys to buckets, which reduce tasks sort; otherwise it sorts them. If most tokens turn out to be
-distinct, text bypasses the table for a while, because the table would miss the cache with every token and combine
-nothing. If only the long tokens are, these get a small part of the table, which is emptied on its own. The budget and
-the bypass therefore decide only how the counts are spread over runs, and reduce tasks add them up to the same totals.
+A hash table that is small enough to be fast counts the tokens. When it is full, its entries move to a buffer. When the
+buffer is full, it is spilled as a run, and the memory of both is reused. If the input could be sampled, the buffer only
+distributes the keys to buckets, which the reduce tasks sort. Otherwise the buffer sorts them.
 
-The table writes no runs itself. Sorting it would need 68 more bytes for each key, and separate paths for
-nearly distinct keys and for postings.
+If most tokens turn out to be distinct, text bypasses the table for a while, because the table would miss the CPU cache
+on every token and combine nothing. If only the long tokens are mostly distinct, they are limited to a small part of the
+table, which is flushed separately. The budget and the bypass affect only how the counts are spread over runs. The
+reduce tasks compute the same totals in every case.
+
+The table does not write runs itself. Sorting it would need 68 more bytes per key, and separate code paths for mostly
+distinct keys and for postings.
 """
 
 from __future__ import annotations
@@ -36,27 +38,30 @@ if TYPE_CHECKING:
 
 TABLE_BYTES = 32 << 20  # a larger table loses more by cache misses than it gains by combining
 BUFFER_BYTES = 144 << 20  # holds a default split of distinct tokens; a larger buffer would only touch more fresh memory
-KEYS_A_RANGE = 50_000  # distinct keys per range that a task chooses, if its first table holds all keys
+# The target distinct keys per range if a task chooses its own splitters, and its first table holds all keys.
+KEYS_A_RANGE = 50_000
+# The number of keys sampled from the table to choose those splitters.
 SAMPLE_KEYS = 8192
 RECORD_BYTES = 12  # approximate size of a token in the buffer
 GIANT_SHARE = 5  # a token may take a fifth of the memory, because table, buffer, block and merge each hold it
 
 WINDOW = 8 << 20  # bytes of text per call, which takes 10-30 ms
-FIRST_WINDOW = 1 << 20  # until it is known whether the table pays off
-FIRST_TOKENS = 1 << 16  # tokens after which it is known: it does not, if more than FIRST_RATIO are distinct
+FIRST_WINDOW = 1 << 20  # the smaller window that is used while the table is on trial
+FIRST_TOKENS = 1 << 16  # the length of a trial: it fails if more than FIRST_RATIO of this many tokens are distinct
 FIRST_RATIO = 0.75
-AGAIN_RATIO = 0.99  # the same after a bypass. With so few repeats, the text has more keys than a table holds
+# The threshold for a trial after a bypass; so few repeats mean that the text has more keys than a table holds.
+AGAIN_RATIO = 0.99
 BYPASS_RATIO = 0.5  # distinct keys per token above which text bypasses the table
-# bytes that do so; doubled if the next full table is no better
+# The bytes of text that bypass the table. This doubles each time that the table again combines too little.
 BYPASS_BYTES = 16 << 20
 BYPASS_BYTES_MAX = 256 << 20
 
 
 class Runs(Protocol):
-    """What takes the runs: a :class:`mrcore.storage.intermediate.runfile.RunWriter`, or memory."""
+    """The destination of runs: a :class:`mrcore.storage.intermediate.runfile.RunWriter`, or an in-memory store."""
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
-        """Adds a run of a partition."""
+        """Adds a run of a partition. ``count`` returns its number of records once ``blocks`` is exhausted."""
 
 
 class Scheme(NamedTuple):
@@ -72,7 +77,7 @@ class Scheme(NamedTuple):
 
 
 class TokenTooLong(Exception):
-    """There is no room for the token at offset ``at``, which has ``size`` bytes or more."""
+    """The token at offset ``at``, which has at least ``size`` bytes, does not fit into memory."""
 
     def __init__(self, at: int, size: int) -> None:
         self.at = at
@@ -80,20 +85,20 @@ class TokenTooLong(Exception):
 
 
 class UndecodableText(Exception):
-    """The byte at offset ``at`` of a file is not in the stated encoding. Whoever knows the file reports it."""
+    """The byte at file offset ``at`` is invalid in the given encoding. A caller that knows the file name reports it."""
 
     def __init__(self, encoding: str, at: int) -> None:
         self.encoding = encoding
         self.at = at
 
     def located(self, name: bytes | str, remedy: str = "") -> BadRecordError:
-        """Returns the error for the user."""
+        """Returns the user-facing error, with the file's ``name`` and an optional further ``remedy``."""
         remedy = f"give another encoding, or add --errors replace{remedy}"
         return BadRecordError(f"not {self.encoding}: {shown(name)}, byte {self.at}: {remedy}")
 
 
 def partition_of(key: bytes, partitions: int, splitters: tuple[bytes, ...] | None) -> int:
-    """Returns the partition of one key, as the kernels choose it."""
+    """Returns the hash or range partition of a key, exactly as the kernels compute it."""
     if splitters is None:
         return xxh3_64_intdigest(key) % partitions
     return bisect.bisect_right(splitters, key)
@@ -111,19 +116,22 @@ class Combiner:
     def __init__(self, scheme: Scheme) -> None:
         self.scheme = scheme
         self.memory = scheme.memory
-        least = bytes_min(scheme.partitions if scheme.splitters is None else 1)
+        buffer_bytes_min = bytes_min(scheme.partitions if scheme.splitters is None else 1)
         self._table_bytes = min(TABLE_BYTES, scheme.memory * 2 // 5)
-        self._buffer_bytes = min(max(BUFFER_BYTES, least), scheme.memory - self._table_bytes - (scheme.memory >> 4))
+        self._buffer_bytes = min(
+            max(BUFFER_BYTES, buffer_bytes_min), scheme.memory - self._table_bytes - (scheme.memory >> 4)
+        )
         self._table = self._new_table(self._table_bytes)
         self.splitters = () if scheme.sample_splitters_online else scheme.splitters
         self._buffer = self._make_buffer()
         self._chosen = not scheme.sample_splitters_online
-        self._look_ratio: float | None = FIRST_RATIO  # None: the table is used until it is full
-        self._bypass = 0  # bytes of text that are still to bypass the table
+        # The threshold of the current trial, or None if the table is used until it is full.
+        self._look_ratio: float | None = FIRST_RATIO
+        self._bypass = 0  # the remaining bytes of text that bypass the table
         self._bypass_next = BYPASS_BYTES
         self._run: Runs | None = None
-        # for so many records the ranges of the buffer were chosen
         self._keeps_ranges = False
+        # The record count for which the buffer's key ranges were chosen.
         self._records = 0
         self.tokens = 0
         self.spills = 0
@@ -139,10 +147,10 @@ class Combiner:
         )
 
     def _choose_splitters(self, last: bool) -> None:
-        """Chooses splitters that divide the table's keys evenly, while the buffer is empty.
+        """Chooses splitters that divide the table's keys evenly, and recreates the buffer, which must be empty.
 
         Args:
-            last: the table holds all keys, so fewer partitions may do.
+            last: whether the table holds all of the task's keys, in which case fewer partitions may suffice.
         """
         self._chosen = True
         parts = self.scheme.partitions
@@ -169,7 +177,8 @@ class Combiner:
         """Starts a task whose runs go to ``run``.
 
         Args:
-            keeps_ranges: it goes on after :meth:`finish` with text of the same kind, whose keys are spread alike.
+            keeps_ranges: whether the text has the same key distribution as before the last :meth:`finish`, so that the
+                buffer's key ranges can be reused.
         """
         self._run = run
         self._keeps_ranges = keeps_ranges
@@ -178,35 +187,40 @@ class Combiner:
         self._table.long_limited = False
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Counts the tokens of ``data[start:stop]``, like :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`.
+        """Counts the tokens of ``data[start:stop]``, and returns the offset from which to feed next.
+
+        Unless ``final`` is set, a token that may continue after ``stop`` is left unconsumed, as in
+        :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`.
 
         Raises:
-            TokenTooLong: there is no room for a token.
+            TokenTooLong: a token does not fit into memory.
             TruncatedError: a mapped file became shorter.
             DiskFullError, BudgetError, OutputExistsError: a run could not be written.
         """
-        at = start
+        offset = start
         while not self._bypass:
-            at = self._table.feed(data, at, stop, final)
+            offset = self._table.feed(data, offset, stop, final)
             if not self._table.full:
                 self._look()
-                return at
+                return offset
+            # The table is full. Flush it, or if it is empty, handle the one token that is too large for it.
             if self._table.long_full:
                 self._flush_long_keys()
             elif self._table.distinct:
                 self._flush_table()
-            elif (after := self._feed_giant(data, at, stop, final)) > at:
-                at = after
+            elif (token_end := self._feed_giant(data, offset, stop, final)) > offset:
+                offset = token_end
             else:
-                return at
-        return self._feed_past_table(data, at, stop, final)
+                return offset
+        return self._feed_past_table(data, offset, stop, final)
 
     def finish(self) -> None:
-        """Writes what is left, after which the combiner is empty."""
+        """Writes all remaining counts as runs, and leaves the combiner empty."""
         self._empty_table(last=True)
         self._write_runs()
 
     def _look(self) -> None:
+        """Ends the table's trial once it has enough tokens, and starts a bypass if too many of them are distinct."""
         if self._look_ratio is not None and self._table.tokens >= FIRST_TOKENS:
             ratio = self._look_ratio
             self._look_ratio = None
@@ -214,19 +228,21 @@ class Combiner:
                 self._flush_table()
 
     def _flush_table(self) -> None:
-        """Empties the full table, and decides whether the next text bypasses it."""
+        """Flushes the table to the buffer, and starts a bypass if the table combined too few tokens."""
         if self._table.distinct > BYPASS_RATIO * self._table.tokens:
             self._bypass = self._bypass_next
             self._look_ratio = AGAIN_RATIO
             self._bypass_next = min(2 * self._bypass_next, BYPASS_BYTES_MAX)
         else:
             self._bypass_next = BYPASS_BYTES
+        # If only the long tokens are mostly distinct, limit their share of the table instead.
         limits_long = self._table.full and not self._bypass and self._table.long_ratio > BYPASS_RATIO
         self._empty_table()
         if limits_long and isinstance(self._buffer, Distributor):
             self._table.limit_long()
 
     def _flush_long_keys(self) -> None:
+        """Moves only the table's long keys to the buffer, spilling the buffer whenever it fills up."""
         assert isinstance(self._buffer, Distributor)
         self._buffer.take(self._table, long_only=True)
         while self._buffer.full:
@@ -235,9 +251,16 @@ class Combiner:
         self._table.clear(long_only=True)
 
     def _empty_table(self, *, last: bool = False) -> None:
+        """Moves all of the table's counts to the buffer, spilling the buffer whenever it fills up.
+
+        Args:
+            last: whether the task has no more text.
+        """
         self.tokens += self._table.tokens
         if not self._chosen:
             self._choose_splitters(last)
+        # An empty sort buffer chooses its key ranges from the table's keys. With keeps_ranges, it keeps the old ranges
+        # if the expected record count is within a factor of 2.
         if isinstance(self._buffer, SortBuffer) and self._buffer.empty and self._table.distinct:
             records = max(self._table.distinct, 0 if last else self._buffer_bytes // RECORD_BYTES)
             if not self._keeps_ranges or not self._records // 2 <= records <= 2 * self._records:
@@ -251,24 +274,25 @@ class Combiner:
         self._table.clear()
 
     def _feed_past_table(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        at = start
-        tokens = self._buffer.tokens
+        """Feeds tokens directly to the buffer, without combining. Returns the offset from which to feed next."""
+        offset = start
+        tokens_before = self._buffer.tokens
         while True:
-            at = self._buffer.feed(data, at, stop, final)
-            self.tokens += self._buffer.tokens - tokens
+            offset = self._buffer.feed(data, offset, stop, final)
+            self.tokens += self._buffer.tokens - tokens_before
             if self._buffer.full:
                 self._spill()
             elif self._buffer.long_size:
-                end = min(self._table.align(data, at + 1), stop)  # the end of a line is behind its separator
+                end = min(self._table.align(data, offset + 1), stop)  # for a line, the end is after its separator
                 if end == stop and not final:
                     break
-                self._count_apart(data, at, end)
-                at = end
+                self._count_apart(data, offset, end)
+                offset = end
             else:
                 break
-            tokens = self._buffer.tokens  # a spill may have reset the buffer's count
-        self._bypass = max(0, self._bypass - (at - start))
-        return at
+            tokens_before = self._buffer.tokens  # a spill may have reset the buffer's count
+        self._bypass = max(0, self._bypass - (offset - start))
+        return offset
 
     def _count_apart(self, data: Buffer, start: int, stop: int) -> None:
         """Counts one token in the table, because it is too long for the buffer's short records."""
@@ -279,26 +303,26 @@ class Combiner:
         if self._table.full:
             self._feed_giant(data, start, stop, True)
 
-    def _feed_giant(self, data: Buffer, at: int, stop: int, final: bool) -> int:
-        """Writes the token at ``at``, for which the empty table is too small, as a run of its own.
+    def _feed_giant(self, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Writes the token at ``start``, which is too large even for the empty table, as a run of its own.
 
-        Returns the offset behind the token, or ``at`` if the token may go on after ``stop``.
+        Returns the offset after the token, or ``start`` if the token may continue after ``stop``.
         """
         self._chosen = True  # the run needs a partition now, so the splitters stay as they are
         limit = self.scheme.memory // GIANT_SHARE
-        end = min(self._table.align(data, at + 1), stop) if at + 1 < stop else stop
-        if end - at > limit:
-            raise TokenTooLong(at, end - at)
+        end = min(self._table.align(data, start + 1), stop) if start + 1 < stop else stop
+        if end - start > limit:
+            raise TokenTooLong(start, end - start)
         if end == stop and not final:
-            return at
+            return start
         while not self._buffer.empty:  # one spill may write only the largest bucket
             self._spill()
         self._buffer.release()
         # The token gets a table of its own, because a table grows by doubling, here up to four times the token's size.
         self._table = self._new_table(self.scheme.memory)
-        self._table.feed(data, at, end, True)
+        self._table.feed(data, start, end, True)
         if self._table.full:
-            raise TokenTooLong(at, end - at)
+            raise TokenTooLong(start, end - start)
         self.memory_peak = max(self.memory_peak, self.memory_bytes)
         self.tokens += self._table.tokens
         assert self._run is not None
@@ -313,12 +337,13 @@ class Combiner:
         return end
 
     def _spill(self) -> None:
+        """Spills from the full buffer, and ends a bypass early if the spilled tokens had many duplicates."""
         self.spills += 1
         if isinstance(self._buffer, SortBuffer):
             self._buffer.choose_largest()
         tokens = self._buffer.tokens
-        written = self._write_runs()
-        if self._bypass and written < BYPASS_RATIO * tokens:  # fewer of the tokens were distinct than expected
+        records_written = self._write_runs()
+        if self._bypass and records_written < BYPASS_RATIO * tokens:  # fewer of the tokens were distinct than expected
             self._bypass = 0
             self._bypass_next = BYPASS_BYTES
 
@@ -326,13 +351,15 @@ class Combiner:
         """Writes the buffer, clears it, and returns how many records it wrote."""
         run = self._run
         buffer = self._buffer
-        written = 0
+        records_written = 0
         assert run is not None
         self.memory_peak = max(self.memory_peak, self.memory_bytes)
         while buffer.begin_run():
-            for p in range(buffer.partitions):
-                blocks = buffer.blocks(p, BLOCK_SIZE) if isinstance(buffer, SortBuffer) else buffer.blocks(p)
-                run.segment(p, blocks, lambda: buffer.records)
-                written += buffer.records
+            for partition in range(buffer.partitions):
+                blocks = (
+                    buffer.blocks(partition, BLOCK_SIZE) if isinstance(buffer, SortBuffer) else buffer.blocks(partition)
+                )
+                run.segment(partition, blocks, lambda: buffer.records)
+                records_written += buffer.records
         buffer.clear()
-        return written
+        return records_written

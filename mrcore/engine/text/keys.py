@@ -1,17 +1,17 @@
-"""Feeds text to a table as keys, through the kernels that the kind of key needs.
+"""Tokenizes text into keys and feeds them to a table, through the kernels that the kind of key needs.
 
-The table itself finds the plainest keys: lines, ASCII words, and tokens between white space. *Expanders* write all
-other keys as lines first, and the table counts the lines::
+The table's own tokenizer handles the simplest keys: lines, ASCII words, and whitespace-separated tokens. For all other
+keys, a pipeline of *expanders* first writes one key per line, and the table counts those lines::
 
     unicode, regex       text ▸ tokens, one per line ▸ table
     n-grams of those     text ▸ tokens, one per line, and an empty line for each end of line ▸ n-grams ▸ table
     n-grams of others    text ▸ n-grams, one per line ▸ table
 
-With stop words, one more expander precedes the n-grams or the table. It also finds ASCII words and those between white
-space, so that these have the other tokenizers' form.
+With stop words, one more expander precedes the n-grams or the table. It can also tokenize ASCII words and
+whitespace-separated tokens itself, and writes them in the same form as the other tokenizers.
 
-An expander writes into a buffer of some 100 KiB that never leaves the cache, so it costs one or two nanoseconds per
-key. Keys contain no LF, because no tokenizer lets one through.
+Each expander writes into a buffer of about 100 KiB that stays in the CPU cache, so it costs one or two nanoseconds per
+key. Keys never contain LF, because no tokenizer includes it in a token.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
     from mrcore.engine.text.delimited import DelimiterBorders
 
 LINES_BYTES = 128 << 10  # size of each expander's output buffer
-STOP_WORD_BYTES = 256  # memory for a stop word besides its text: its slots, and its objects in the spec
+STOP_WORD_BYTES = 256  # the overhead per stop word in addition to its text: its hash slots, and its objects in the spec
 
 
 class KeySink(Protocol):
-    """Takes the keys, for example into a table."""
+    """A consumer of keys, such as a counting table."""
 
     @property
     def window(self) -> int:
@@ -44,7 +44,7 @@ class KeySink(Protocol):
 
     @property
     def memory(self) -> int:
-        """Bytes that the task may hold."""
+        """The task's memory budget in bytes."""
         ...
 
     @property
@@ -53,25 +53,25 @@ class KeySink(Protocol):
         ...
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """See :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
+        """Consumes the complete keys of ``data[start:stop]``, and returns the offset from which to feed next."""
         ...
 
 
 class Expander(Protocol):
-    """Writes keys as lines; see :class:`mrcore.kernels.text.ngrams.NgramExpander`."""
+    """A tokenizer stage that writes one key per line; see :class:`mrcore.kernels.text.ngrams.NgramExpander`."""
 
     @property
     def want(self) -> int:
-        """Bytes of room that the next key needs; 0 if the last call had enough."""
+        """The bytes of output space that the next key needs, or 0 if the last call had enough."""
         ...
 
     def expand(self, data: Buffer, start: int, stop: int, final: bool, out: bytearray) -> tuple[int, int]:
-        """Writes keys of ``data[start:stop]`` to ``out``; returns the offset to go on from, and the bytes written."""
+        """Writes keys of ``data[start:stop]`` to ``out``. Returns the offset to resume from and the bytes written."""
         ...
 
 
 def is_plain(keys: KeyExtraction) -> bool:
-    """Whether a table finds the keys by itself, without expanders."""
+    """Returns whether a table's own tokenizer can find the keys, without expander stages."""
     return not keys.ngrams and not keys.stop_words and keys.tokenizer in ("whitespace", "ascii", "lines")
 
 
@@ -87,15 +87,15 @@ def is_copied(keys: KeyExtraction) -> bool:
 
 
 def table_keys(keys: KeyExtraction) -> tuple[str, bool]:
-    """Returns tokenizer and ``lower`` of the table that takes these keys."""
+    """Returns the ``tokenizer`` and ``lower`` arguments for the table that counts these keys."""
     return (keys.tokenizer, keys.lower) if is_plain(keys) else ("lines", False)
 
 
 def border_tokenizer(keys: KeyExtraction) -> str:
-    """Returns a tokenizer between whose tokens the text may be cut, because no key extends over such a place.
+    """Returns a tokenizer whose token boundaries are safe split points, because no key crosses them.
 
-    For Unicode tokens that is white space: a space is never part of a token of letters, marks and numbers, nor of the
-    bytes of a code point. N-grams and the matches of a regular expression end with their line.
+    For Unicode tokens it is ``whitespace``: a space is never part of a token of letters, marks and numbers, nor of a
+    multibyte character. N-grams and regex matches never extend past their line.
     """
     if keys.ngrams or is_copied(keys):
         return "lines"
@@ -103,30 +103,33 @@ def border_tokenizer(keys: KeyExtraction) -> str:
 
 
 class KeyFeed:
-    """Feeds the keys of text to a sink.
+    """Tokenizes text, and feeds its keys to a sink.
 
     Args:
-        keys: which keys the text has.
-        sink: takes the keys; its table is made for what :func:`table_keys` returns.
+        keys: how keys are extracted from the text.
+        sink: receives the keys. Its table must be configured with the result of :func:`table_keys`.
     """
 
     def __init__(self, keys: KeyExtraction, sink: KeySink) -> None:
-        # rows that were left out
         self.sink = sink
+        # The number of malformed rows skipped, if the text comes from a column.
         self.skipped = 0
         self._stages = _stages(keys)
         self._borders: CountTable | DelimiterBorders = CountTable(border_tokenizer(keys))
-        self.lookback = 1  # bytes before an offset that align() looks at
-        self.can_map = True  # only native code survives a mapped file that is truncated
+        self.lookback = 1  # the bytes before an offset that align() reads
+        # False if Python code scans the text, because only native code survives the truncation of a mapped file.
+        self.can_map = True
         if keys.delimiter:
             from mrcore.engine.text import delimited
 
             self._borders = delimited.DelimiterBorders(keys.delimiter, takes_crlf=bool(keys.takes_crlf))
             self.lookback = self._borders.lookback
             self.can_map = False
-        self.can_cut = not keys.cross_lines  # whether a span may be fed as several, which end where align() says
+        # Whether a span may be fed as independent parts, split at boundaries from align().
+        self.can_cut = not keys.cross_lines
         self._out = [bytearray(LINES_BYTES) for _ in self._stages]
-        self._held = [0] * len(self._stages)  # bytes at the front of each buffer that wait for more text
+        # The bytes at the front of each buffer that the next stage has not consumed yet.
+        self._held = [0] * len(self._stages)
         self._lenient = None
         if keys.decoding:
             from mrcore.engine.text.lenient_text import LenientFeed
@@ -136,24 +139,24 @@ class KeyFeed:
 
     @property
     def unit(self) -> str:
-        """The word by which an error calls a piece of text that does not fit."""
+        """The noun, such as "token", that error messages use for a key that is too long."""
         return getattr(self.sink, "unit", "token")
 
     def locate(self, base: int) -> None:
-        """Tells the sink at which offset of its file the next text begins, if the sink has a method for that."""
+        """Sets the file offset of the next text, for the decoder and for a sink that tracks offsets."""
         if (locate := getattr(self.sink, "locate", None)) is not None:
             locate(base)
         if self._lenient is not None:
             self._lenient.base = base
 
     def align(self, data: Buffer, start: int) -> int:
-        """Returns the first offset from ``start`` on at which the text may be cut."""
+        """Returns the first offset at or after ``start`` at which the text can be split without cutting a key."""
         return self._borders.align(data, start)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Feeds the keys of ``data[start:stop]`` that end inside it, and returns the offset to feed from next.
+        """Feeds the complete keys of ``data[start:stop]``, and returns the offset from which to feed next.
 
-        ``final``: the text ends at ``stop``, and so do its last token and its last line.
+        If ``final`` is set, the text ends at ``stop``, which also ends its last token and line.
         """
         return (self._feed if self._lenient is None else self._lenient.feed)(data, start, stop, final)
 
@@ -163,42 +166,49 @@ class KeyFeed:
         return self._run(0, data, start, stop, final)
 
     def _run(self, stage: int, data: Buffer, start: int, stop: int, final: bool) -> int:
+        """Runs expander ``stage`` on ``data[start:stop]``, and passes its output to the later stages.
+
+        Returns the offset up to which the input was consumed.
+        """
         expander = self._stages[stage]
         out = self._out[stage]
-        at = start
+        offset = start
         while True:
-            held = self._held[stage]
-            next_at, written = expander.expand(data, at, stop, final, memoryview(out)[held:])  # type: ignore[arg-type]
+            pending_bytes = self._held[stage]
+            next_offset, written = expander.expand(data, offset, stop, final, memoryview(out)[pending_bytes:])  # type: ignore[arg-type]
             if written:
                 try:
-                    self._pass_on(stage, held + written, final=False)
-                except TokenTooLong as error:  # it begins somewhere behind `at`: later expanders do not know where
-                    raise TokenTooLong(at, error.size) from error
-            at = next_at
+                    self._pass_on(stage, pending_bytes + written, final=False)
+                # Later stages do not know input offsets; the token starts at or after this one.
+                except TokenTooLong as error:
+                    raise TokenTooLong(offset, error.size) from error
+            offset = next_offset
             if written:
                 continue
             if not expander.want:
                 break
-            out = self._enlarge(stage, held + expander.want, at)
+            # Not even one key fits into the output buffer.
+            out = self._enlarge(stage, pending_bytes + expander.want, offset)
         if final and stage + 1 < len(self._stages):
             self._pass_on(stage, self._held[stage], final=True)
-        return at
+        return offset
 
     def _pass_on(self, stage: int, filled: int, *, final: bool) -> None:
-        """Feeds what an expander has written to the next one or to the sink, and moves the unread rest to the front."""
+        """Feeds an expander's output to the next stage or the sink, and moves the unconsumed rest to the front."""
         out = self._out[stage]
         if stage + 1 == len(self._stages):
             self.sink.feed(out, 0, filled, True)  # whole lines
             return
-        fed = self._run(stage + 1, out, 0, filled, final)
-        self._held[stage] = filled - fed
-        out[: filled - fed] = out[fed:filled]
+        consumed = self._run(stage + 1, out, 0, filled, final)
+        self._held[stage] = filled - consumed
+        out[: filled - consumed] = out[consumed:filled]
         if 2 * self._held[stage] > len(out) and not final:
             self._enlarge(stage, 2 * len(out), 0)
 
-    def _enlarge(self, stage: int, size: int, at: int) -> bytearray:
+    def _enlarge(self, stage: int, size: int, offset: int) -> bytearray:
+        """Grows a stage's output buffer to ``size`` bytes and returns it. Raises TokenTooLong if that is too large."""
         if size > self.sink.memory // 5:
-            raise TokenTooLong(at, size)
+            raise TokenTooLong(offset, size)
         out = self._out[stage]
         if size > len(out):
             out += bytes(size - len(out))
@@ -206,12 +216,12 @@ class KeyFeed:
 
 
 def folding_of(keys: KeyExtraction) -> int:
-    """Returns ``lower`` as the kernels that know Unicode take it."""
+    """Returns the case folding mode, as the ``lower`` argument of the Unicode-aware kernels."""
     return FOLD_DOTTED_I if keys.folds_dotted_i else keys.lower
 
 
 def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
-    """Returns the stop words, folded as the tokenizer folds the text."""
+    """Returns the stop words, case-folded in the same way as the tokenizer folds the text."""
 
     def folded(word: bytes) -> bytes:
         if word.isascii() or not (keys.tokenizer == "unicode" or keys.matches_str):
@@ -229,25 +239,27 @@ def folded_stop_words(keys: KeyExtraction) -> list[bytes]:
 
 
 def _stages(keys: KeyExtraction) -> list[Expander]:
+    """Returns the expanders that the keys need, in order: tokenizer, stop word filter, n-grams."""
     if is_plain(keys):
         return []
-    marked = keys.ngrams and not keys.cross_lines
+    marks_line_ends = keys.ngrams and not keys.cross_lines
     stages: list[Expander] = []
     if keys.tokenizer == "unicode":
-        stages.append(UnicodeExpander(folding_of(keys), marked))
+        stages.append(UnicodeExpander(folding_of(keys), marks_line_ends))
     elif keys.tokenizer.startswith(REGEX):
         from mrcore.engine.text.regex import RegexExpander
 
         pattern = keys.tokenizer.removeprefix(REGEX)
-        stages.append(RegexExpander(pattern, folding_of(keys), marked, bool(keys.matches_str)))
+        stages.append(RegexExpander(pattern, folding_of(keys), marks_line_ends, bool(keys.matches_str)))
     if keys.stop_words:
         from mrcore.kernels.text.stop_words import StopExpander
 
         tokenizer, lower = ("lines", False) if stages else (keys.tokenizer, keys.lower)
-        stages.append(StopExpander(tokenizer, folded_stop_words(keys), lower, marked))
+        stages.append(StopExpander(tokenizer, folded_stop_words(keys), lower, marks_line_ends))
     if keys.ngrams:
         from mrcore.kernels.text.ngrams import NgramExpander
 
+        # After another expander, each token is a line, and two LFs mark the end of an input line.
         tokenizer, lower, newlines = ("lines", False, 2) if stages else (keys.tokenizer, keys.lower, 1)
         stages.append(NgramExpander(tokenizer, keys.n_min, keys.n_max, lower, 0 if keys.cross_lines else newlines))
     return stages

@@ -1,7 +1,7 @@
-"""Decodes text as ``bytes.decode(encoding, errors)`` does, and hands it on as UTF-8 before it is cut into keys.
+"""Decodes text as ``bytes.decode(encoding, errors)`` does, and passes it to the tokenizer as UTF-8.
 
-It takes whole lines, a piece at a time. No character spans lines, so the keys do not depend on where the splits of a
-file or the batches of a stream end.
+It decodes blocks of complete lines. No character spans lines, so the keys do not depend on the boundaries of a file's
+splits or a stream's batches.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     Feed = Callable[[Buffer, int, int, bool], int]
 
-PIECE_BYTES = 64 << 10  # a piece and its decoded copies stay in the cache
+PIECE_BYTES = 64 << 10  # the bytes decoded at a time, which stay in the CPU cache together with their decoded copies
 _LINE_END = re.compile(rb"\n")
 _WHOLE_LINES = re.compile(rb".*\n", re.DOTALL)
 _LINES = re.compile(rb"[^\n]*\n|[^\n]+")
@@ -27,13 +27,13 @@ _WORDS = re.compile(rb"\S+")
 
 
 class LenientFeed:
-    """Stands before a feed of keys.
+    """Transcodes text to UTF-8 in front of a tokenizer.
 
     Args:
-        decoding: see :func:`mrcore.formats.text.encodings.decoding_of`.
-        feed: takes the UTF-8, as :meth:`mrcore.engine.text.keys.KeyFeed.feed` does.
-        locate: tells it the offset of its next text in the file, if each line or word must keep its own offset.
-        has_lines: the keys are lines, not words.
+        decoding: the encoding and error handler; see :func:`mrcore.formats.text.encodings.decoding_of`.
+        feed: receives the UTF-8, with the signature of :meth:`mrcore.engine.text.keys.KeyFeed.feed`.
+        locate: called with the file offset of the next text, if each line or word must keep its original offset.
+        has_lines: whether the keys are lines rather than words.
 
     Attributes:
         base: the offset in its file of the text that is fed next.
@@ -44,16 +44,16 @@ class LenientFeed:
         self._feed = feed
         self._locate = locate
         self._units = _LINES if has_lines else _WORDS
-        self._rest = b""  # decoded, and to be fed again: the first words of n-grams that span lines
+        self._rest = b""  # decoded text to feed again: the first words of n-grams that span lines
         self.base = 0
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Feeds the whole lines of ``data[start:stop]``, and returns the offset behind them."""
+        """Decodes and feeds the complete lines of ``data[start:stop]``, and returns the offset after them."""
         with memoryview(data) as view:
             if not final:
                 stop = lines.end() if (lines := _WHOLE_LINES.match(view, start, stop)) else start
             while start < stop or final:
-                end = found.end() if (found := _LINE_END.search(view, start + PIECE_BYTES, stop)) else stop
+                end = line_end.end() if (line_end := _LINE_END.search(view, start + PIECE_BYTES, stop)) else stop
                 try:
                     self._feed_piece(bytes(view[start:end]), start, final=final and end == stop)
                 except TokenTooLong as error:
@@ -62,22 +62,24 @@ class LenientFeed:
                 final = final and end < stop
         return stop
 
-    def _feed_piece(self, piece: bytes, at: int, *, final: bool) -> None:
+    def _feed_piece(self, piece: bytes, offset: int, *, final: bool) -> None:
+        """Decodes one block of lines, which starts at ``offset`` in the current data, and feeds it."""
         try:
             text = decoded_lines(piece, self._decoding)
         except UnicodeDecodeError as error:
-            raise UndecodableText(self._decoding.partition(":")[0], self.base + at + error.start) from error
+            raise UndecodableText(self._decoding.partition(":")[0], self.base + offset + error.start) from error
         if self._locate is None:
             text = self._rest + text
             self._rest = text[self._pass_on(text, final=final) :]
         elif text == piece:
-            self._locate(self.base + at)
+            self._locate(self.base + offset)
             self._pass_on(text, final=True)
         else:
+            # Decoding has changed the bytes, so feed each line or word separately, with its original offset.
             for unit in self._units.finditer(piece):
                 text = decoded_lines(unit[0], self._decoding)
-                self._locate(self.base + at + unit.start())
+                self._locate(self.base + offset + unit.start())
                 self._pass_on(text, final=True)
 
     def _pass_on(self, text: bytes, *, final: bool) -> int:
-        return self._feed(bytearray(text or b"\n"), 0, len(text), final)  # kernels take no empty buffer
+        return self._feed(bytearray(text or b"\n"), 0, len(text), final)  # kernels do not accept an empty buffer

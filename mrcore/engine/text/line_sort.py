@@ -13,13 +13,15 @@ if TYPE_CHECKING:
 
     from mrcore.formats.text.line_order import LineOrder
 
+# The size of the distributor's buffer, which is drained into blocks whenever it is full.
 POOL_BYTES = 1 << 20
-SORT_BYTES = 8 << 20  # of records and their entries that are sorted at once; several such runs are merged
+# The bytes of records and sort entries that are sorted at once; more input is sorted as runs and merged.
+SORT_BYTES = 8 << 20
 CHUNK_BYTES = 256 << 10
 
 
 class _OneBucket(NamedTuple):
-    """As :class:`mrcore.engine.spec.Buckets`, whose module a small sort need not load."""
+    """A single bucket, with the fields of :class:`mrcore.engine.spec.Buckets`, to avoid importing that module."""
 
     hashed: int = 1
     splitters: tuple[bytes, ...] = ()
@@ -30,22 +32,26 @@ class _OneBucket(NamedTuple):
 
 
 def sort_in_memory(order: LineOrder, texts: Iterable[bytes], sort_bytes: int = SORT_BYTES) -> Iterator[bytes]:
-    """Yields the sorted lines of all texts, in blocks. Each text ends a line, or is a whole number of records."""
+    """Yields the sorted lines of all texts, in blocks. Each text must hold complete lines or fixed-size records."""
     keys = LineKeys(order)
     blocks = list[bytes]()
-    buckets = Distributor(2 * POOL_BYTES, _OneBucket(), lines=keys)
+    distributor = Distributor(2 * POOL_BYTES, _OneBucket(), lines=keys)
+    # Encode the lines as blocks of keyed records.
     for text in texts:
-        at = 0
-        while at < len(text):
-            at = buckets.feed(text, at, len(text), True)
-            if buckets.full:
-                blocks += map(bytes, buckets.blocks(0))
-                buckets.clear()
-            elif at < len(text):
-                raise ValueError(f"an incomplete record, or a line beyond any limit, at byte {at}")
-    blocks += map(bytes, buckets.blocks(0))
-    largest = max(map(len, blocks), default=0)
-    sorter = BucketSorter([_drain(blocks)], sort_bytes, largest, lines=keys, unique=order.unique)
+        offset = 0
+        while offset < len(text):
+            offset = distributor.feed(text, offset, len(text), True)
+            if distributor.full:
+                blocks += map(bytes, distributor.blocks(0))
+                distributor.clear()
+            elif offset < len(text):
+                raise ValueError(
+                    f"cannot sort the input at byte {offset}: it has an incomplete record, or a line that is too long"
+                )
+    blocks += map(bytes, distributor.blocks(0))
+    block_max = max(map(len, blocks), default=0)
+    sorter = BucketSorter([_drain(blocks)], sort_bytes, block_max, lines=keys, unique=order.unique)
+    # If all records fit into one load, emit them directly. Otherwise each load becomes a sorted run.
     runs: list[list[bytes]] = []
     while sorter.load():
         if not runs and not sorter.is_partial:

@@ -1,4 +1,4 @@
-"""Counts keys without table and runs: all of them exactly, or the distinct ones with a HyperLogLog."""
+"""Counts keys without a hash table or runs: the exact total, or the distinct keys with a HyperLogLog."""
 
 from __future__ import annotations
 
@@ -26,11 +26,12 @@ class Sketch:
         self._sketch = HyperLogLog(PRECISION, tokenizer, lower)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Counts keys, like :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
-        fed = self._sketch.feed(data, start, stop, final)
-        if stop - fed > self.memory // 5:  # one unfinished token, which is fed again with what follows
-            raise TokenTooLong(fed, stop - fed)
-        return fed
+        """Adds the complete keys of ``data[start:stop]``, and returns the offset from which to feed next."""
+        next_offset = self._sketch.feed(data, start, stop, final)
+        # The remainder is one incomplete token, which the caller must keep and feed again.
+        if stop - next_offset > self.memory // 5:
+            raise TokenTooLong(next_offset, stop - next_offset)
+        return next_offset
 
     @property
     def tokens(self) -> int:
@@ -39,7 +40,7 @@ class Sketch:
 
     @property
     def state(self) -> bytes:
-        """The registers."""
+        """The HyperLogLog registers."""
         return self._sketch.registers
 
     @property
@@ -61,5 +62,5 @@ class KeyCounter(TokenCounter):
 
     @property
     def state(self) -> bytes:
-        """The number as bytes, on which workers can agree."""
+        """The count encoded as bytes, so that the results of workers can be compared."""
         return self.tokens.to_bytes(8, "little")

@@ -33,7 +33,7 @@ _DESCRIPTORS_RESERVED = 16  # for standard streams, the output, temporary files 
 def merge_sorted(
     order: LineOrder, inputs: Sequence[Input], temp_dir: str | None = None, memory_bytes: int = 256 << 20
 ) -> Generator[bytes]:
-    """Yields the lines of sorted inputs, merged, in blocks of bytes. Of equal lines, an earlier input's come first.
+    """Merges sorted inputs, and yields their lines in blocks. Equal lines keep the order of their inputs.
 
     Args:
         inputs: each function opens one input and returns its blocks. A generator is closed after use.
@@ -46,18 +46,19 @@ def merge_sorted(
     """
     fan_in = max(2, min(memory_bytes // _INPUT_BYTES, (descriptors() - _DESCRIPTORS_RESERVED) // 2))
     with contextlib.ExitStack() as stack:
-        earlier = None
+        previous_pass = None
         while len(inputs) > fan_in:
             runs = stack.enter_context(contextlib.closing(_Runs(temp_dir)))
             groups = [inputs[start : start + fan_in] for start in range(0, len(inputs), fan_in)]
             inputs = [runs.write(_merge(order, group)) for group in groups]
-            if earlier is not None:
-                earlier.close()
-            earlier = runs
+            if previous_pass is not None:
+                previous_pass.close()
+            previous_pass = runs
         yield from _merge(order, inputs)
 
 
 def _merge(order: LineOrder, inputs: Sequence[Input]) -> Generator[bytes]:
+    """Opens all inputs and merges them in one pass, closing them afterwards."""
     with contextlib.ExitStack() as stack:
         streams = []
         for open_input in inputs:
@@ -78,7 +79,7 @@ class _Runs:
             self._file: IO[bytes] = tempfile.TemporaryFile(dir=self._folder, buffering=0)  # noqa: SIM115
 
     def write(self, blocks: Generator[bytes]) -> Input:
-        """Appends a run, and returns the input that reads it."""
+        """Appends a run, and returns a function that reads its blocks back."""
         start = self._file.tell()
         with contextlib.closing(blocks):
             for block in blocks:

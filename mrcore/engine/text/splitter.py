@@ -1,4 +1,4 @@
-"""Finds the keys of a text in memory, for Python functions. They are those that native code finds in a file."""
+"""Tokenizes in-memory text for Python functions, into the same keys that the kernels find in a file."""
 
 from __future__ import annotations
 
@@ -21,18 +21,19 @@ def splitter(keys: KeyExtraction) -> Callable[[bytes], list[bytes]]:
     """Returns a function that lists the keys of a text."""
     if not is_plain(keys):
         return _Expanded(keys).split
-    plain: dict[str, Callable[[bytes], list[bytes]]] = {
+    split_by_tokenizer: dict[str, Callable[[bytes], list[bytes]]] = {
         "whitespace": bytes.split,
         "ascii": _ASCII_WORDS,
         "lines": _lines,
     }
-    split = plain[keys.tokenizer]
+    split = split_by_tokenizer[keys.tokenizer]
     return (lambda text: split(text.lower())) if keys.lower else split
 
 
 def _lines(text: bytes) -> list[bytes]:
-    found = text.split(b"\n")
-    return found if found[-1] or len(found) == 1 else found[:-1]
+    """Splits text at LF, without an empty line after a final LF. An empty text is one empty line."""
+    lines = text.split(b"\n")
+    return lines if lines[-1] or len(lines) == 1 else lines[:-1]
 
 
 class _Expanded:
@@ -53,6 +54,6 @@ class _Expanded:
         return b"".join(self._lines).split(b"\n")[:-1]
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Takes whole lines."""
+        """Collects the keys in ``data[start:stop]``, one per line, and returns ``stop``."""
         self._lines.append(bytes(memoryview(data)[start:stop]))
         return stop
