@@ -138,9 +138,12 @@ def _merge_memory(input_bytes: int, block_max: int, run_count: int, limits: Limi
             + _load_bytes(run_count, limits)
             + limits.out_bytes
         )
-    record_bytes = {"posting": block_max if run_count == 1 else 3 * input_bytes, "states": 3 * block_max}.get(
-        kind, block_max
-    )
+    if kind == "posting" and run_count != 1:
+        record_bytes = 3 * input_bytes
+    elif kind == "states":
+        record_bytes = 3 * block_max
+    else:
+        record_bytes = block_max
     return input_bytes + block_max + record_bytes + limits.out_bytes
 
 

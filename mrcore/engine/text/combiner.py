@@ -157,7 +157,8 @@ class Combiner:
         if last:
             parts = min(parts, self._table.distinct // KEYS_A_RANGE + 1)
         keys = sorted(self._table.sample(SAMPLE_KEYS)) if parts > 1 else []
-        self.splitters = tuple(sorted({keys[len(keys) * p // parts] for p in range(1, parts)} if keys else ()))
+        quantiles = {keys[len(keys) * part // parts] for part in range(1, parts)} if keys else set[bytes]()
+        self.splitters = tuple(sorted(quantiles))
         self._buffer = self._make_buffer()
 
     def _new_table(self, bytes_max: int) -> CountTable:
