@@ -1,4 +1,4 @@
-"""Collects the instructions and registers of a program; ``csrc/mapper/mr_mapper.h`` says what they do."""
+"""Assembles a program for the register machine, whose instructions ``csrc/mapper/mr_mapper.h`` defines."""
 
 from __future__ import annotations
 
@@ -6,28 +6,30 @@ from typing import Literal, TypeAlias
 
 # Later functions are inlined at each `yield` of an earlier one, so a program could grow exponentially.
 INSTRUCTIONS_MAX = 2000
-REGISTERS_MAX = 4096  # as the machine has
+REGISTERS_MAX = 4096  # the register machine's limit
 
 Kind: TypeAlias = Literal["text", "list", "tuple", "none", "other"]
 Instruction: TypeAlias = tuple[str, int, int, int, int]
 
 
 class Untranslatable(Exception):
-    """A function must be left to CPython. The message names the construct, and never a value, which may be a secret.
+    """A function cannot be translated, and must run in CPython.
+
+    The message names the unsupported construct, but never a value, which may be a secret.
 
     Attributes:
-        line: of the construct in its file; 0 if there is none.
+        line: the construct's line number in its file, or 0 if it has none.
     """
 
     line = 0
 
 
 class Register:
-    """A place for a value.
+    """A register of the machine.
 
     Attributes:
-        kind: a guess at what it holds, by which functions are refused whose records would all fall back. No result
-            depends on the guess, because the machine checks types.
+        kind: a guess at the type of its value, used to reject functions for which every record would fall back to
+            CPython. Results never depend on the guess, because the machine checks types at run time.
     """
 
     def __init__(self, number: int, kind: Kind) -> None:
@@ -36,7 +38,7 @@ class Register:
 
 
 Value: TypeAlias = "Register | tuple[Value, ...]"
-"""The result of an expression. A tuple is built only when that is needed, so a pair that is yielded never is."""
+"""The result of an expression. Tuples stay unpacked until a register is needed, so a yielded pair is never built."""
 
 
 class Label:
@@ -47,11 +49,11 @@ class Label:
 
 
 class Assembler:
-    """A program while it is written. Registers are never reused, so inlined functions cannot disturb each other.
+    """A program under construction. Registers are never reused, so inlined functions cannot interfere.
 
     Attributes:
-        initial_values: of each register.
-        record: the register that gets each record.
+        initial_values: the initial value of each register.
+        record: the register that receives each input record.
     """
 
     def __init__(self) -> None:
@@ -86,7 +88,7 @@ class Assembler:
         return self.register(kinds.get(type(value), "other"), value)
 
     def add(self, operation: str, target: Register | Label | None = None, *operands: Value) -> None:
-        """Appends an instruction."""
+        """Appends an instruction. ``target`` is its result register or jump label, and it has up to three operands."""
         numbers = [self.packed(operand).number for operand in operands]
         a, b, c = [*numbers, 0, 0, 0][:3]
         if len(self._code) >= INSTRUCTIONS_MAX:
@@ -102,25 +104,29 @@ class Assembler:
         return result
 
     def packed(self, value: Value) -> Register:
-        """Returns a register that holds a value."""
+        """Returns a single register that holds a value, emitting the code to build it if it is a tuple."""
         if isinstance(value, Register):
             return value
         if not value:
             return self.constant(())
         items = [self.packed(item) for item in value]
+        # PACK needs its items in consecutive registers.
         if any(item.number != items[0].number + index for index, item in enumerate(items)):
             items = [self.compute("MOVE", item) for item in items]
         return self.compute("PACK", items[0], items[-1], kind="tuple")
 
     def place(self, label: Label) -> None:
-        """Makes a label stand for the next instruction."""
+        """Binds a label to the next instruction, and removes a directly preceding jump to it."""
         if self._code and self._code[-1] == ("JUMP", label, 0, 0, 0):
             self._code.pop()
         if label.is_used:
             self._code.append(label)
 
     def move_last_result(self, target: Register, source: Register) -> None:
-        """Moves a value that nothing else will read. If the last instruction computed it, it writes to the target."""
+        """Moves the temporary ``source``, which nothing else reads, to ``target``.
+
+        If the last instruction computed it, that instruction is retargeted instead of emitting a MOVE.
+        """
         last = self._code[-1] if self._code else None
         if isinstance(last, tuple) and last[1] == source.number:
             self._code[-1] = (last[0], target.number, *last[2:])
@@ -129,11 +135,11 @@ class Assembler:
 
     @property
     def position(self) -> int:
-        """Where the next instruction will be, for :meth:`fuse_loop`."""
+        """The position of the next instruction, for :meth:`fuse_loop`."""
         return len(self._code)
 
     def fuse_loop(self, start: int) -> None:
-        """Replaces the loop from ``start`` on by one instruction, if it only yields each item with the same value."""
+        """Replaces the loop at ``start`` with one EMIT_EACH, if it only emits each item as a key with a fixed value."""
         match [entry for entry in self._code[start:] if not isinstance(entry, Label)]:
             case [("MOVE", _, items, *_), ("JUMP", *_), ("EMIT", _, key, value, _), ("NEXT", _, _, item, _)]:
                 if key == item != value:

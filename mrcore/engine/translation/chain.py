@@ -40,15 +40,18 @@ _OWN_FUNCTIONS = {
 
 
 class Translation:
-    """The program of a chain of operators.
+    """Compiles a chain of operators into one register machine program.
+
+    Each operator's code is generated with a callback that emits the rest of the chain, so later operators are inlined
+    wherever an earlier one produces an element.
 
     Args:
-        sources: for each operator, what :func:`source_of` returned in the driver.
-        is_counted: the shuffle counts the pairs of each key, and ignores their values.
-        is_alone: the only operator is taken out of its chain, to learn whether it has a fault of its own.
+        sources: the result of :func:`source_of` in the driver, for each operator.
+        is_counted: whether the shuffle only counts the pairs of each key, and ignores their values.
+        is_alone: whether a single operator is translated in isolation, to test if it is translatable by itself.
 
     Raises:
-        Untranslatable: with the first construct that is not in the subset.
+        Untranslatable: names the first construct outside the supported subset of Python.
     """
 
     def __init__(
@@ -72,7 +75,7 @@ class Translation:
         self.program.add("END")
 
     def _apply(self, operator: Operator, source: FunctionSource | None, consume: Consumer, element: Value) -> None:
-        """Writes the code of an operator, and through ``consume`` that of all later ones."""
+        """Emits the code of one operator, and through ``consume`` the code of all later operators."""
         assert isinstance(operator, PythonFunction | Builtin)
         key = element
         if operator.method == "map_values":
@@ -87,12 +90,17 @@ class Translation:
         if source is not None:
             self._call(_function_of(operator), source, operator.kind, take_result, element)
             return
+        # A built-in function has no source, so translate an equivalent Python body.
         definition = ast.parse(f"def function(element): {_equivalent_of(operator)}").body[0]
         assert isinstance(definition, ast.FunctionDef)
         scope = Expressions(self.program, self.constants, ("element", "key", "value"), lambda _: _function_of(operator))
         Body(definition, scope, operator.kind, take_result).translate("element", element)
 
     def _call(self, called: object, source: FunctionSource, kind: str, consume: Consumer, element: Value) -> None:
+        """Emits the inlined body of the user function ``called``, with ``element`` as its argument.
+
+        Parameters other than ``self``, the element and ``ctx`` must have defaults, which become constants.
+        """
         function = _plain_function(called)
         code = function.__code__
         definition = verified_definition(source, code)
@@ -118,6 +126,7 @@ class Translation:
             raise
 
     def _emit(self, pair: Value) -> None:
+        """Emits the instruction that passes the chain's final (key, value) pair to the shuffle."""
         if isinstance(pair, Register) and pair.kind in ("tuple", "other", "none"):
             pair = self._key_and_value(self.program.compute("AS_TUPLE", pair))
         if not isinstance(pair, tuple) or len(pair) != 2:
@@ -125,13 +134,15 @@ class Translation:
         key, value = pair
         if self._is_counted:
             value = self.program.constant(1)
-        self.program.add("EMIT", None, key, value)  # first, because it limits the size of the tuples that are searched
+        # Emit first, because the instruction limit bounds the tuples that _has_kind() traverses.
+        self.program.add("EMIT", None, key, value)
         if _has_kind(key, "list") or _has_kind(value, "list"):
             raise Untranslatable("a list as a key or a value")
         if _has_kind(key, "none"):
             raise Untranslatable("None as a key")
 
     def _key_and_value(self, pair: Value) -> tuple[Value, Value]:
+        """Returns the two items of a pair, emitting the code to unpack it if necessary."""
         if isinstance(pair, tuple) and len(pair) == 2:
             return pair[0], pair[1]
         program = self.program
@@ -140,7 +151,7 @@ class Translation:
 
 
 def source_of(operator: Operator) -> FunctionSource | None:
-    """Returns the source of an operator's function; None if the translator knows the function without it.
+    """Returns the source of an operator's function, or None for a built-in function, which needs none.
 
     Raises:
         Untranslatable: the machine has no such operator, or the function has no source.
@@ -155,11 +166,13 @@ def source_of(operator: Operator) -> FunctionSource | None:
 
 
 def _function_of(operator: Operator) -> Any:
+    """Returns the user function of an operator, without the wrapper that ``map_values`` adds."""
     function = cast("PythonFunction", operator).function.value
     return function.function if operator.method == "map_values" else function
 
 
 def _plain_function(called: object) -> FunctionType:
+    """Returns the Python function of a function or bound method. Raises Untranslatable for other callables."""
     function = called.__func__ if type(called) is MethodType else called
     if type(function) is not FunctionType:
         raise Untranslatable(f"it is a {type(function).__name__} object, and not a plain function")
@@ -167,7 +180,7 @@ def _plain_function(called: object) -> FunctionType:
 
 
 def _equivalent_of(operator: PythonFunction | Builtin) -> str:
-    """Returns a body in the subset for a function that is built in, such as ``str.split``; else an empty string."""
+    """Returns a translatable body that is equivalent to a built-in such as ``str.split``, or an empty string."""
     if isinstance(operator, Builtin):
         return _OWN_FUNCTIONS[operator.name].format(*operator.arguments)
     function = _function_of(operator)
@@ -176,10 +189,11 @@ def _equivalent_of(operator: PythonFunction | Builtin) -> str:
     if builtin_operation(function):
         return f"return {function.__name__}(element)"
     if type(function) is MethodDescriptorType and function.__objclass__ in (str, bytes):
-        # The first call falls back unless the element has the type that the method belongs to.
+        # The startswith() call is a type check: it falls back to CPython unless the element has the method's type.
         return f"element.startswith({function.__objclass__()!r}); return element.{function.__name__}()"
     return ""
 
 
 def _has_kind(value: Value, kind: str) -> bool:
+    """Returns whether a value, or any item nested in it, is a register of the given kind."""
     return any(_has_kind(item, kind) for item in value) if isinstance(value, tuple) else value.kind == kind

@@ -1,4 +1,4 @@
-"""Looks up the names that a function takes from outside, and checks that their values are constants."""
+"""Resolves the global and closure variables of a function, and checks that their values are constants."""
 
 from __future__ import annotations
 
@@ -22,10 +22,10 @@ _UNDEFINED = object()
 
 
 class Constants:
-    """The constants of one program. It remembers where it found them, so that a task can notice a change.
+    """The constants of one program. It records their bindings, so that a task can detect a reassignment.
 
     Attributes:
-        names: of the globals and closure variables that the program reads.
+        names: the global and closure variables that the program reads.
     """
 
     def __init__(self) -> None:
@@ -35,10 +35,10 @@ class Constants:
         self._text_length = 0
 
     def look_up(self, function: FunctionType, name: str, variables: Collection[str]) -> object:
-        """Returns what a name means in the closure, the globals or the built-ins of a function.
+        """Returns the value of a name in a function's closure, globals or built-ins.
 
         Args:
-            variables: see :class:`mrcore.engine.operators.user_functions.FunctionSource`.
+            variables: the names declared ``global`` or ``nonlocal`` in the function's file, which are not constants.
         """
         if name in variables:
             raise Untranslatable(f"{name}, which a function declares global or nonlocal")
@@ -57,11 +57,14 @@ class Constants:
         return self._bind(name, lambda: vars(owner).get(name, _UNDEFINED))
 
     def are_unchanged(self) -> bool:
-        """Whether all names still mean what they did."""
+        """Returns whether every name is still bound to the object that it had during translation."""
         return all(read() is value for read, value in self._bindings)
 
     def check(self, value: object, name: str, depth: int = 0) -> None:
-        """Refuses a value that may change, or that the machine cannot hold. Subclasses may redefine any operation."""
+        """Raises Untranslatable if a value is mutable, too large, or of a type that the machine cannot hold.
+
+        Types must match exactly, because a subclass may override any operation.
+        """
         self._value_count += 1
         if type(value) is str or type(value) is bytes:
             self._text_length += len(value)
@@ -74,6 +77,7 @@ class Constants:
             raise Untranslatable(f"{name}, which {'holds' if depth else 'is'} {fault}")
 
     def _bind(self, name: str, read: Callable[[], object]) -> object:
+        """Returns the value that ``read`` gives for a name, and records it for :meth:`are_unchanged`."""
         value = read()
         if value is _UNDEFINED:
             raise Untranslatable(f"{name}, which is not defined")
@@ -91,7 +95,7 @@ def _contents_of(cell: CellType) -> object:
 
 
 def _fault_of(value: object) -> str:
-    """Returns what a value is if the machine does not take it as a scalar; else an empty string."""
+    """Returns a description of a value that the machine cannot hold as a scalar, or an empty string if it can."""
     if type(value) is str:
         has_surrogate = not value.isascii() and value.encode(errors="ignore").decode() != value
         return "text with a lone surrogate" if has_surrogate else ""

@@ -1,7 +1,7 @@
 """Translates the expressions of one function.
 
-No expression of the subset has a side effect, and any error makes the whole record fall back. So the order of
-evaluation is free, as long as the program evaluates all that CPython would.
+No supported expression has a side effect, and any error makes the whole record fall back to CPython. The order of
+evaluation therefore does not matter, as long as the program evaluates everything that CPython would.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ _ARITHMETIC: dict[type, str] = {
     ast.Mod: "REMAINDER",
     ast.Pow: "POWER",
 }
-# Each comparison's operation, whether that takes the operands in reverse, and its result if the comparison holds.
+# For each comparison: the machine operation, whether its operands are swapped, and its result if the comparison is
+# true.
 _COMPARISONS: dict[type, tuple[str, bool, bool]] = {
     ast.Eq: ("EQUAL", False, True),
     ast.NotEq: ("EQUAL", False, False),
@@ -70,7 +71,7 @@ _CONSTRUCTS: dict[type, str] = {
 
 
 def unsupported(node: ast.AST) -> Untranslatable:
-    """Returns the error for a construct outside the subset. Most statements are named by their keyword."""
+    """Returns the error for an unsupported construct. Most statements are named by their keyword."""
     return Untranslatable(_CONSTRUCTS.get(type(node), type(node).__name__.lower()))
 
 
@@ -78,15 +79,15 @@ class Expressions:
     """Translates expressions in the scope of one function.
 
     Args:
-        local_names: all of the function's, whether they have a value or not.
+        local_names: all local variables of the function, whether assigned yet or not.
         look_up: returns the value of any other name.
 
     Attributes:
         assigned: the local variables that have a value on every path to the current statement.
         hidden: the parameters that the function must not use: ``self`` and ``ctx``.
         defaults: the parameters that always have their default value.
-        literals: the variables whose only assignment is of a literal, with its value.
-        line: of the construct that was begun last.
+        literals: the value of each variable whose only assignment is a literal.
+        line: the line number of the construct that is being translated.
     """
 
     def __init__(
@@ -103,7 +104,7 @@ class Expressions:
         self.line = 0
 
     def value(self, node: ast.expr) -> Value:
-        """Evaluates an expression. The result may be the register of a variable or a constant."""
+        """Emits the code for an expression, and returns its value, which may alias a variable or a constant."""
         program = self.program
         self.line = node.lineno
         match node:
@@ -119,8 +120,8 @@ class Expressions:
                 return self._method(self.register(receiver), method, node)
             case ast.Call():
                 return self._call(node)
-            case ast.Subscript(whole, index):
-                return self._subscript(self.value(whole), index)
+            case ast.Subscript(container, index):
+                return self._subscript(self.value(container), index)
             case ast.BinOp(left, operator, right) if type(operator) in _ARITHMETIC:
                 return self._arithmetic(_ARITHMETIC[type(operator)], self.register(left), self.register(right))
             case ast.UnaryOp(ast.Not(), operand):
@@ -131,23 +132,25 @@ class Expressions:
             case ast.BoolOp(operator, operands):
                 return self._short_circuit(map(self.register, operands), stop_if=isinstance(operator, ast.Or))
             case ast.Compare():
-                links = (result if holds else program.compute("NOT", result) for result, holds in self._links(node))
-                return next(links) if len(node.ops) == 1 else self._short_circuit(links, stop_if=False)
+                comparisons = (
+                    result if holds else program.compute("NOT", result) for result, holds in self._links(node)
+                )
+                return next(comparisons) if len(node.ops) == 1 else self._short_circuit(comparisons, stop_if=False)
         raise unsupported(node)
 
     def register(self, node: ast.expr) -> Register:
-        """Evaluates an expression into a single register."""
+        """Emits the code for an expression, and returns the single register that holds its value."""
         return self.program.packed(self.value(node))
 
     def branch(self, condition: ast.expr, label: Label, *, when: bool) -> None:
-        """Jumps to a label if a condition has this truth."""
+        """Emits code that jumps to ``label`` if the condition's truth value equals ``when``."""
         match condition:
             case ast.UnaryOp(ast.Not(), operand):
                 self.branch(operand, label, when=not when)
-            case ast.BoolOp(operator, [*firsts, last]):
-                deciding = isinstance(operator, ast.Or)  # the truth of an operand that ends the evaluation
+            case ast.BoolOp(operator, [*leading_operands, last]):
+                deciding = isinstance(operator, ast.Or)  # the truth value at which the operator short-circuits
                 after = Label()
-                for operand in firsts:
+                for operand in leading_operands:
                     self.branch(operand, label if deciding == when else after, when=deciding)
                 self.branch(last, label, when=when)
                 self.program.place(after)
@@ -158,7 +161,10 @@ class Expressions:
                 self.program.add("IF_TRUE" if when else "IF_FALSE", label, self.value(condition))
 
     def _short_circuit(self, operands: Iterator[Register], *, stop_if: bool) -> Register:
-        """Returns the first operand that has this truth, or the last one. The iterator evaluates them on demand."""
+        """Emits an ``and`` or ``or``: the result is the first operand whose truth is ``stop_if``, or else the last.
+
+        The iterator must emit each operand's code lazily, so that the jumps can skip it.
+        """
         result = self.program.compute("MOVE", next(operands))
         done = Label()
         jump = "IF_TRUE" if stop_if else "IF_FALSE"
@@ -170,7 +176,10 @@ class Expressions:
         return result
 
     def _links(self, chain: ast.Compare) -> Iterator[tuple[Register, bool]]:
-        """Evaluates the comparisons of a chain on demand. Yields each result, and its value if the comparison holds."""
+        """Lazily emits each comparison of a chain such as ``a < b < c``.
+
+        Yields the result register of each, and the value that the register has if the comparison is true.
+        """
         left = self.register(chain.left)
         for operator, node in zip(chain.ops, chain.comparators, strict=True):
             operation, is_reversed, holds = _COMPARISONS[type(operator)]
@@ -184,7 +193,7 @@ class Expressions:
             left = right
 
     def _collection(self, node: ast.expr) -> Register:
-        """Evaluates the right side of ``in``. A collection becomes a hash table."""
+        """Returns the register for the right operand of ``in``. A constant collection becomes a hash set."""
         if isinstance(node, ast.Tuple | ast.List | ast.Set):
             members: object = tuple([self._constant(item) for item in node.elts])
         elif isinstance(node, ast.Attribute) or (isinstance(node, ast.Name) and node.id not in self.assigned):
@@ -195,7 +204,7 @@ class Expressions:
             return self.register(node)
         name = _name_of(node) or "a collection"
         for member in members:
-            self.constants.check(member, name, DEPTH_MAX)  # at which only scalars pass
+            self.constants.check(member, name, DEPTH_MAX)  # at the maximum depth, only scalars are accepted
         return self.program.constant(frozenset(members))
 
     def _arithmetic(self, operation: str, left: Register, right: Register) -> Register:
@@ -206,29 +215,31 @@ class Expressions:
             raise Untranslatable("an operator other than + on text")
         return self.program.compute(operation, left, right, kind="text" if "text" in kinds else "other")
 
-    def _subscript(self, whole: Value, index: ast.expr) -> Value:
+    def _subscript(self, container: Value, index: ast.expr) -> Value:
+        """Emits an index or slice operation, and returns its value. A constant index into a tuple needs no code."""
         program = self.program
         match index:
-            case ast.Constant(int(position)) if isinstance(whole, tuple) and position < len(whole):
-                return whole[position]
+            case ast.Constant(int(position)) if isinstance(container, tuple) and position < len(container):
+                return container[position]
             case ast.Slice(start, stop, None):
-                sequence = program.packed(whole)
+                sequence = program.packed(container)
                 bounds = [program.constant(None) if bound is None else self.value(bound) for bound in (start, stop)]
                 return program.compute("SLICE", sequence, *bounds, kind=sequence.kind)
             case ast.Slice():
                 raise Untranslatable("a slice with a step")
-        sequence = program.packed(whole)
+        sequence = program.packed(container)
         return program.compute("ITEM", sequence, self.value(index), kind="text" if sequence.kind == "list" else "other")
 
     def _method(self, text: Register, method: str, call: ast.Call) -> Register:
+        """Emits a call of a supported str or bytes method, and returns its result register."""
         program = self.program
         match method, call.args, call.keywords:
             case "split", positional, keywords if len(positional) <= 2:
-                given = dict(zip(("sep", "maxsplit"), positional, strict=False))
-                if all(keyword.arg in ("sep", "maxsplit") and keyword.arg not in given for keyword in keywords):
-                    given |= {str(keyword.arg): keyword.value for keyword in keywords}
-                    separator = self.value(given["sep"]) if "sep" in given else program.constant(None)
-                    limit = self.value(given["maxsplit"]) if "maxsplit" in given else program.constant(-1)
+                arguments = dict(zip(("sep", "maxsplit"), positional, strict=False))
+                if all(keyword.arg in ("sep", "maxsplit") and keyword.arg not in arguments for keyword in keywords):
+                    arguments |= {str(keyword.arg): keyword.value for keyword in keywords}
+                    separator = self.value(arguments["sep"]) if "sep" in arguments else program.constant(None)
+                    limit = self.value(arguments["maxsplit"]) if "maxsplit" in arguments else program.constant(-1)
                     return program.compute("SPLIT", text, separator, limit, kind="list")
             case "strip" | "lstrip" | "rstrip", [] | [_], []:
                 characters = self._checked_constant(call.args[0]) if call.args else None
@@ -243,10 +254,11 @@ class Expressions:
         raise Untranslatable(f"these arguments of {method}()")
 
     def _call(self, call: ast.Call) -> Register:
+        """Emits a call of the built-in ``int``, ``float`` or ``len``. Raises Untranslatable for any other call."""
         name = _name_of(call.func)
         if name not in ("int", "float", "len"):
             if isinstance(call.func, ast.Attribute) and not name:
-                self.value(call.func.value)  # which may have an earlier construct to name
+                self.value(call.func.value)  # so that an unsupported construct in the receiver is reported first
                 name = call.func.attr
             raise Untranslatable(f"a call of {name}()" if name else "a call")
         operation = builtin_operation(None if name in self.local_names else self._look_up(name))
@@ -262,7 +274,7 @@ class Expressions:
         return value
 
     def _constant(self, node: ast.expr) -> object:
-        """Returns the value of a literal, or of a name from outside the function."""
+        """Evaluates an expression of literals, defaults and non-local names now, or raises Untranslatable."""
         match node:
             case ast.Constant(value):
                 return value
@@ -288,9 +300,9 @@ class Expressions:
 
 
 def builtin_operation(function: object) -> str:
-    """Returns the operation of ``int``, ``float`` or ``len``; empty for anything else.
+    """Returns the machine operation for the built-in ``int``, ``float`` or ``len``, or else an empty string.
 
-    It does not compare with those names, because a program may have replaced them in ``builtins``.
+    It avoids looking up those names, because the user's program may have replaced them in ``builtins``.
     """
     if type(function) is BuiltinFunctionType and (function.__module__, function.__name__) == ("builtins", "len"):
         return "LENGTH"
@@ -300,18 +312,21 @@ def builtin_operation(function: object) -> str:
 
 
 def _name_of(node: ast.expr) -> str:
-    """Returns a name such as ``json.loads``; empty for any other expression."""
+    """Returns the dotted name that an expression spells, such as ``json.loads``, or else an empty string."""
     if isinstance(node, ast.Attribute) and (owner := _name_of(node.value)):
         return f"{owner}.{node.attr}"
     return node.id if isinstance(node, ast.Name) else ""
 
 
 def _bitmap_of(characters: object) -> bytes:
-    """Returns a bit for each code point of a str, or each value of bytes. The machine refuses other types itself."""
+    """Returns a bitmap of the code points in a str, or of the values in bytes.
+
+    For other types it returns empty bytes, because the machine checks the type itself.
+    """
     if not isinstance(characters, str | bytes):
         return b""
     points = list(map(ord, characters)) if isinstance(characters, str) else list(characters)
-    # With all of ASCII in the bitmap, the machine's check of the bounds is predictable.
+    # Covering all of ASCII makes the branch of the machine's bounds check predictable.
     bitmap = bytearray(max([0x7F, *points]) // 8 + 1)
     for point in points:
         bitmap[point // 8] |= 1 << point % 8

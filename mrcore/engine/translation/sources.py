@@ -1,7 +1,8 @@
 """Finds the source of a function, and proves that it is the source of the code that runs.
 
-A file may have been edited since it was loaded, and a line may have several lambdas. So each candidate is cut out,
-made a small module, and compiled. It counts only if that gives the function's own code object, apart from positions.
+A file may have been edited since it was loaded, and a line may hold several lambdas. Each candidate is therefore
+extracted into a small module and compiled. It is accepted only if the result equals the function's code object, apart
+from source positions.
 """
 
 from __future__ import annotations
@@ -22,16 +23,16 @@ from mrcore.engine.translation.assembler import Untranslatable
 Definition: TypeAlias = ast.FunctionDef | ast.Lambda
 
 _CHANGED = "its source does not match its code, perhaps after an edit"
-_BEHAVIOUR_FLAGS = 0x3AF  # of co_flags. The others say where code was defined, and which __future__ imports it saw.
+_BEHAVIOUR_FLAGS = 0x3AF  # the bits of co_flags that affect behaviour; the others record nesting and __future__ imports
 _DECLARATION = r"(?m)(?:^|[:;])[ \t]*(?:global|nonlocal)[ \t]+((?:[\w, \t]|\\\n)+)"
 
 
 def find_source(function: FunctionType) -> FunctionSource:
-    """Returns the source from a function's file, or from ``linecache``, where notebooks and job files keep theirs."""
+    """Returns a function's verified source, from its file or (for notebooks and job files) from ``linecache``."""
     path = function.__code__.co_filename
     lines: list[str] = []
     if os.path.isfile(path) or not os.path.exists(path):  # reading a pipe again could block
-        with contextlib.suppress(Exception):  # from the loader of the user's module, which may be any code
+        with contextlib.suppress(Exception):  # the module's loader may be arbitrary user code
             linecache.checkcache(path)
             lines = linecache.getlines(path, function.__globals__)
     if not lines:
@@ -43,7 +44,7 @@ def find_source(function: FunctionType) -> FunctionSource:
 
 
 def verified_definition(source: FunctionSource, code: CodeType) -> Definition:
-    """Returns the syntax tree of a function, if compiling it here gives this code."""
+    """Returns a function's syntax tree. Raises Untranslatable unless it compiles to ``code`` in this process."""
     definition = _definition_of(source.text, code)
     if definition is None:
         raise Untranslatable(_CHANGED)
@@ -52,6 +53,7 @@ def verified_definition(source: FunctionSource, code: CodeType) -> Definition:
 
 @functools.lru_cache(maxsize=64)
 def _source_in(text: str, code: CodeType) -> FunctionSource | None:
+    """Returns the standalone source of the definition in ``text`` that compiles to ``code``, or None."""
     text = text.replace("\r\n", "\n").replace("\r", "\n")  # as the parser does
     module = _parse(text)
     if module is None:
@@ -60,7 +62,7 @@ def _source_in(text: str, code: CodeType) -> FunctionSource | None:
     variables = tuple(" ".join(declarations).replace(",", " ").replace("\\", " ").split())
     lines = text.split("\n")
     candidates = _candidates(module, code.co_firstlineno)
-    # CPython compiles `name.method()` differently if the module imports the name, but a notebook's cell is no module.
+    # CPython compiles `name.method()` differently if the module imports the name, but not in a notebook cell. Try both.
     for has_imports in (False, True):
         imports = "; ".join([f"import {name}" for name in _imported_names(module)]) if has_imports else ""
         for candidate in candidates:
@@ -73,7 +75,7 @@ def _source_in(text: str, code: CodeType) -> FunctionSource | None:
 @functools.lru_cache(maxsize=2)  # the functions of a job are mostly in one file
 def _parse(text: str) -> ast.Module | None:
     try:
-        with warnings.catch_warnings(action="ignore"):  # the user saw them when the file was loaded
+        with warnings.catch_warnings(action="ignore"):  # the user already saw any warnings when the file was loaded
             return ast.parse(text)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return None
@@ -111,13 +113,14 @@ def _imported_names(module: ast.Module) -> list[str]:
 
 
 def _enclosed(definition: Definition, lines: list[str], free_names: tuple[str, ...]) -> str:
-    """Returns the text of a definition, inside a function whose parameters stand for its closure.
+    """Returns the text of a definition, wrapped in a function whose parameters provide its closure variables.
 
     The text keeps its line breaks, because the bytecode depends on them.
     """
-    own_lines = [line.encode() for line in lines[definition.lineno - 1 : definition.end_lineno]]  # columns count bytes
-    own_lines[-1] = own_lines[-1][: definition.end_col_offset]
-    text = b"\n".join(own_lines)
+    # AST column offsets count bytes.
+    source_lines = [line.encode() for line in lines[definition.lineno - 1 : definition.end_lineno]]
+    source_lines[-1] = source_lines[-1][: definition.end_col_offset]
+    text = b"\n".join(source_lines)
     header = f"def _enclosing({', '.join(free_names)}):\n"
     if isinstance(definition, ast.Lambda):
         return f"{header} return ({text[definition.col_offset :].decode()})"
@@ -126,7 +129,7 @@ def _enclosed(definition: Definition, lines: list[str], free_names: tuple[str, .
 
 @functools.lru_cache(maxsize=64)
 def _definition_of(standalone: str, code: CodeType) -> Definition | None:
-    """Returns the function of a text that :func:`_enclosed` has made, if it compiles to this code."""
+    """Returns the function's syntax tree if a text from :func:`_enclosed` compiles to ``code``, otherwise None."""
     try:
         with warnings.catch_warnings(action="ignore"):
             module = ast.parse(standalone)
@@ -144,11 +147,12 @@ def _definition_of(standalone: str, code: CodeType) -> Definition | None:
 
 
 def _last_function(code: CodeType) -> CodeType:
-    """Returns the function that code defines. Those of its default values and annotations come before it."""
+    """Returns the code of the function that ``code`` defines. It comes after any code for defaults and annotations."""
     return [constant for constant in code.co_consts if isinstance(constant, CodeType)][-1]
 
 
 def _without_positions(code: CodeType) -> CodeType:
+    """Returns a code object without its line numbers and irrelevant flags, recursively, for comparison."""
     constants = [_without_positions(item) if isinstance(item, CodeType) else item for item in code.co_consts]
     return code.replace(
         co_firstlineno=1, co_linetable=b"", co_flags=code.co_flags & _BEHAVIOUR_FLAGS, co_consts=tuple(constants)

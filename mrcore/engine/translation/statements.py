@@ -1,4 +1,4 @@
-"""Translates the body of one function. The code for whatever takes its results is inlined where it has one."""
+"""Translates the body of one function, and inlines the code of its consumer at each ``return`` and ``yield``."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ if TYPE_CHECKING:
     from mrcore.engine.translation.sources import Definition
 
 Consumer: TypeAlias = Callable[[Value], None]
-"""Writes the code that takes one element."""
+"""A callback that emits the code to process one element."""
 
 
 class Body:
     """Translates one call of a function.
 
     Args:
-        kind: of its step; see :data:`mrcore.kernels.python.chain.STEPS`.
-        consume: takes its result. For ``flat_map`` and a class's ``map`` it takes each element of that, and for
-            ``filter`` the argument, if it passes.
+        kind: the kind of the function's operator; see :data:`mrcore.kernels.python.chain.STEPS`.
+        consume: emits the code that processes the result. For ``flat_map`` and a class's ``map``, it receives each
+            element of the result. For ``filter``, it receives the argument if that passes.
     """
 
     def __init__(
@@ -43,12 +43,12 @@ class Body:
         nodes = ast.walk(definition)
         self._stored = [node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
         self._variables: dict[str, Register] = {}
-        self._loops: list[Label] = []  # where `continue` goes
-        self._accepted = Label()  # where a filter goes with a true result
+        self._loops: list[Label] = []  # the target of `continue` for each enclosing loop
+        self._accepted = Label()  # the jump target for an element that a filter accepts
         self._end = Label()
 
     def translate(self, parameter: str, argument: Value) -> None:
-        """Writes the code of the call."""
+        """Emits the function's body, with ``argument`` bound to ``parameter``."""
         if self._is_generator and not self._is_flat:
             raise Untranslatable(f"a generator in {self._kind}()")
         for name in self._stored:
@@ -68,10 +68,11 @@ class Body:
         self._program.place(self._end)
 
     def _block(self, statements: Sequence[ast.stmt]) -> bool:
-        """Returns whether control can reach the end of the block. What follows a `return` is never translated."""
+        """Emits a block, and returns whether control can reach its end. Unreachable statements are skipped."""
         return all(self._statement(statement) for statement in statements)
 
     def _statement(self, statement: ast.stmt) -> bool:
+        """Emits one statement, and returns whether control can continue to the next."""
         scope = self._scope
         scope.line = statement.lineno
         match statement:
@@ -107,9 +108,11 @@ class Body:
     # ---- assignments
 
     def _assignment(self, targets: Sequence[ast.expr], expression: ast.expr) -> None:
+        """Emits an assignment of one expression to one or more targets."""
         match targets, expression:
             case [ast.Name(name)], ast.Constant(literal) if self._stored.count(name) == 1:
                 self._scope.literals[name] = literal
+        # Registers numbered from here on are temporaries of this statement.
         first_new = len(self._program.initial_values)
         value = self._scope.value(expression)
         if len(targets) == 1 and isinstance(value, Register):
@@ -120,12 +123,17 @@ class Body:
             self._assign(target, value)
 
     def _snapshot(self, value: Value, first_new: int) -> Value:
-        """Copies the parts of a value whose registers are older than the statement, and so may be variables."""
+        """Returns a value with its registers below ``first_new`` copied, because the assignment may overwrite them."""
         if isinstance(value, tuple):
             return tuple([self._snapshot(item, first_new) for item in value])
         return value if value.number >= first_new else self._program.compute("MOVE", value, kind=value.kind)
 
     def _assign(self, target: ast.expr, value: Value, *, is_temporary: bool = False) -> None:
+        """Emits the store of a value to a variable or a tuple of targets.
+
+        Args:
+            is_temporary: whether nothing else reads the value, so that it can be computed directly into the target.
+        """
         if isinstance(target, ast.Tuple | ast.List):
             self._unpack(target.elts, value)
             return
@@ -149,6 +157,7 @@ class Body:
         return self._variables[name]
 
     def _unpack(self, targets: Sequence[ast.expr], value: Value) -> None:
+        """Emits the unpacking of a sequence into targets, one of which may be starred."""
         program = self._program
         count = len(targets)
         has_star = any(isinstance(target, ast.Starred) for target in targets)
@@ -156,12 +165,12 @@ class Body:
             for target, part in zip(targets, value, strict=True):
                 self._assign(target, part)
             return
-        whole = program.packed(value)
-        if whole.kind == "text":
+        sequence = program.packed(value)
+        if sequence.kind == "text":
             raise Untranslatable("unpacking of text")
-        is_split = whole.kind == "list"
+        is_split = sequence.kind == "list"
         bounds = (count - 1, sys.maxsize) if has_star else (count, count)
-        items = program.compute("UNPACK", whole, *map(program.constant, bounds))
+        items = program.compute("UNPACK", sequence, *map(program.constant, bounds))
         index = 0
         for target in targets:
             if isinstance(target, ast.Starred):
@@ -177,19 +186,21 @@ class Body:
     # ---- control flow
 
     def _if(self, statement: ast.If) -> bool:
+        """Emits an ``if`` statement, and returns whether control can continue after it."""
         scope = self._scope
         otherwise = Label()
         done = Label()
         scope.branch(statement.test, otherwise, when=False)
-        before = dict(scope.assigned)
+        assigned_before = dict(scope.assigned)
         body_continues = self._block(statement.body)
         after_body = scope.assigned
         if body_continues and statement.orelse:
             self._program.add("JUMP", done)
         self._program.place(otherwise)
-        scope.assigned = before
+        scope.assigned = assigned_before
         else_continues = self._block(statement.orelse)
         self._program.place(done)
+        # Afterwards, a variable is assigned only if every branch that continues has assigned it.
         if not else_continues:
             scope.assigned = after_body
         elif body_continues:
@@ -197,14 +208,15 @@ class Body:
         return body_continues or else_continues
 
     def _for(self, target: ast.expr, items: Value, write_body: Callable[[], object]) -> None:
+        """Emits a loop that binds the variable ``target`` to each item. ``write_body`` emits the body."""
         if not isinstance(target, ast.Name):
             raise Untranslatable("unpacking in a for loop")
-        before = dict(self._scope.assigned)
-        self._loop(items, self._variable(target.id), write_body, is_item_kept=target.id in before)
-        self._scope.assigned = before  # the body may not have run
+        assigned_before = dict(self._scope.assigned)
+        self._loop(items, self._variable(target.id), write_body, is_item_kept=target.id in assigned_before)
+        self._scope.assigned = assigned_before  # the body may not have run
 
     def _loop(self, items: Value, item: Register, write_body: Callable[[], object], *, is_item_kept: bool) -> None:
-        """Writes a loop. Its test is at the bottom, so that each round takes one instruction besides the body.
+        """Emits a loop with its test at the bottom, so that each iteration has one instruction of overhead.
 
         Args:
             is_item_kept: the code after the loop may read the last item.
@@ -230,6 +242,7 @@ class Body:
     # ---- results
 
     def _return(self, result: ast.expr | None) -> None:
+        """Emits a ``return``: tests the result for a filter, consumes it for a map, or iterates it for a flat map."""
         program = self._program
         if self._kind == "filter":
             if result is not None:
@@ -237,15 +250,16 @@ class Body:
                 program.add("JUMP", self._accepted)
                 return
         elif not self._is_flat:
-            self._consume(program.register() if result is None else self._scope.value(result))  # which holds None
+            # A new register holds None.
+            self._consume(program.register() if result is None else self._scope.value(result))
         elif result is not None:
             self._flatten(result)
         elif not self._is_generator:
-            program.add("FALL_BACK")  # to the error that None is not iterable
+            program.add("FALL_BACK")  # let CPython raise the error that None is not iterable
         program.add("JUMP", self._end)
 
     def _flatten(self, result: ast.expr) -> None:
-        """Consumes each element of a result."""
+        """Emits code that passes each element of a flat map's result to the consumer."""
         scope = self._scope
         match result:
             case ast.List(elements) | ast.Tuple([] as elements):
@@ -260,7 +274,10 @@ class Body:
                 self._loop(scope.value(result), item, lambda: self._consume(item), is_item_kept=False)
 
     def _comprehension(self, element: ast.expr, clauses: Sequence[ast.comprehension]) -> None:
-        """Writes nested loops. The function ends with them, so their variables may share registers with its own."""
+        """Emits a returned comprehension as nested loops.
+
+        The function ends after them, so the loop variables may share registers with the function's own variables.
+        """
         scope = self._scope
 
         def write_body(depth: int) -> None:

@@ -1,10 +1,10 @@
-"""Imports modules beside JOB.py that have the name of a module of Python or of an installed library.
+"""Imports the modules next to JOB.py whose names shadow a standard or installed module.
 
-If a file ``queue.py`` lies beside an ordinary script, ``import queue`` means that file: for the script, and also for
-every library that imports ``queue`` later, which breaks the library. In a job it means the file only for JOB.py and the
-files beside it; libraries and mrcore get Python's module. To this end the folder is last on ``sys.path``, and such a
-file becomes a module of the package :data:`PACKAGE`, where the imports of the user's own files find it. Files with
-other names are ordinary modules.
+If a file ``queue.py`` is next to an ordinary script, ``import queue`` loads that file, both in the script and in every
+library that imports ``queue`` later, which breaks the library. In a job, only JOB.py and its sibling files get the
+user's file, while libraries and mrcore get the standard module. To achieve this, the directory is last on ``sys.path``,
+and a shadowing file becomes a module of the package :data:`PACKAGE`, to which the imports in the user's files are
+redirected. Files with other names are ordinary modules.
 """
 
 from __future__ import annotations
@@ -24,20 +24,20 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 PACKAGE = "mrcore_beside"
-NAMES_MAX = 10_000  # files of a folder that are examined
+NAMES_MAX = 10_000  # the maximum number of directory entries that are examined
 _FIRST = {"mrcore", "builtins", "sys", "os", "io", "abc", "codecs", "site", "stat", "encodings", "posixpath"}
-"""Modules that no file beside a script can replace, because Python loads them before the script; and mrcore."""
+"""Names that a sibling file cannot shadow: mrcore, and the modules that Python loads before it runs a script."""
 
 
 def shadowing(folder: str, path: Sequence[str]) -> tuple[str, ...]:
-    """Returns the names of a folder's modules that mean other modules on ``path`` without the folder."""
+    """Returns the names of the modules in ``folder`` that shadow a built-in module or another module on ``path``."""
     try:
-        found = sorted(os.listdir(folder))[:NAMES_MAX]
+        entries = sorted(os.listdir(folder))[:NAMES_MAX]
     except OSError:
         return ()
-    modules = [name.removesuffix(".py") for name in found if _is_module(folder, name)]
-    elsewhere = [place for place in path if absolute_place(place) != folder]
-    return tuple([name for name in modules if name not in _FIRST and _is_elsewhere(name, elsewhere, folder)])
+    modules = [name.removesuffix(".py") for name in entries if _is_module(folder, name)]
+    other_directories = [directory for directory in path if absolute_place(directory) != folder]
+    return tuple([name for name in modules if name not in _FIRST and _is_elsewhere(name, other_directories, folder)])
 
 
 def _is_module(folder: str, name: str) -> bool:
@@ -47,6 +47,7 @@ def _is_module(folder: str, name: str) -> bool:
 
 
 def _is_elsewhere(name: str, path: Sequence[str], folder: str) -> bool:
+    """Returns whether a module of this name is built in, or can be imported from ``path`` outside ``folder``."""
     if BuiltinImporter.find_spec(name) is not None or FrozenImporter.find_spec(name) is not None:
         return True
     spec = PathFinder.find_spec(name, path)
@@ -54,27 +55,28 @@ def _is_elsewhere(name: str, path: Sequence[str], folder: str) -> bool:
 
 
 def set_up(folder: str, names: tuple[str, ...]) -> None:
-    """Makes :data:`PACKAGE` from the modules of these names in a folder; without names, there is no such package."""
-    for name in [name for name in [*sys.modules] if name.partition(".")[0] == PACKAGE]:  # other threads may import
+    """Recreates :data:`PACKAGE` for the shadowing modules ``names`` in ``folder``, or removes it if there are none."""
+    # Copy first, because other threads may import.
+    for name in [name for name in [*sys.modules] if name.partition(".")[0] == PACKAGE]:
         del sys.modules[name]
     if names:
         package = types.ModuleType(PACKAGE)
         package.__spec__ = ModuleSpec(PACKAGE, None, is_package=True)
         package.__path__ = [folder]
-        own = {**vars(builtins), "__import__": _Import(frozenset(names))}
-        package.mrcore_builtins = own  # type: ignore[attr-defined]
+        user_builtins = {**vars(builtins), "__import__": _Import(frozenset(names))}
+        package.mrcore_builtins = user_builtins  # type: ignore[attr-defined]
         sys.modules[PACKAGE] = package
 
 
 def with_own_imports(module: types.ModuleType) -> None:
-    """Makes the imports of a user's module find the files beside it. Call this before the module runs."""
+    """Makes a user module's imports resolve to its shadowing sibling files. Call this before the module runs."""
     package = sys.modules.get(PACKAGE)
     if package is not None:
         vars(module)["__builtins__"] = package.mrcore_builtins
 
 
 class _Import:
-    """The ``__import__`` function of the user's files."""
+    """The ``__import__`` of the user's files, which redirects the shadowing ``names`` to :data:`PACKAGE`."""
 
     def __init__(self, names: frozenset[str]) -> None:
         self._names = names
@@ -82,16 +84,16 @@ class _Import:
     def __call__(
         self,
         name: str,
-        known: Mapping[str, Any] | None = None,
-        inner: Any = None,
+        caller_globals: Mapping[str, Any] | None = None,
+        caller_locals: Any = None,
         fromlist: Sequence[str] | None = (),
         level: int = 0,
     ) -> Any:
         top = name.partition(".")[0]
         if level or top not in self._names:
-            return builtins.__import__(name, known, inner, fromlist or (), level)
+            return builtins.__import__(name, caller_globals, caller_locals, fromlist or (), level)
         module = importlib.import_module(f"{PACKAGE}.{name}")
         if not fromlist:
             return sys.modules[f"{PACKAGE}.{top}"]
-        # `from package import module` has to load the module, so Python's own function gets the name in PACKAGE.
-        return builtins.__import__(module.__name__, known, inner, fromlist, 0)
+        # `from package import module` must load the submodule, so call the built-in with the name inside PACKAGE.
+        return builtins.__import__(module.__name__, caller_globals, caller_locals, fromlist, 0)
