@@ -1,8 +1,8 @@
-"""The retry policy of all stores: which failures are repeated, after what pauses, and for how long.
+"""The retry policy of all stores: which failures are retried, with what delays, and for how long.
 
-A client raises :class:`TransientError` for a failure that may pass. :meth:`RetryPolicy.run` repeats the request with
-exponential backoff and jitter, and raises :class:`OutageError` when its time is over. That one is never repeated, so a
-loop around a whole operation does not multiply the waits of the loops around its pages or parts.
+A client raises :class:`TransientError` for a failure that may be temporary. :meth:`RetryPolicy.run` retries the request
+with exponential backoff and jitter, and raises :class:`OutageError` when its time is up. An OutageError is never
+retried, so a retry loop around a whole operation does not multiply the waits of the loops around its pages or parts.
 """
 
 from __future__ import annotations
@@ -25,20 +25,22 @@ T = TypeVar("T")
 
 OPTIONS = ("max_retries", "retry_timeout")
 TIMEOUT_S = 60.0
-FIRST_CONTACT_S = 5.0  # for an address that has never answered, which is more often mistyped than down
+# The retry timeout for an address that has never responded, which is more often mistyped than down.
+FIRST_CONTACT_S = 5.0
 RETRY_AFTER_MAX_S = 300.0  # MinIO asks for up to 120 s, and the Hugging Face Hub for up to five minutes
 FIRST_PAUSE_S = 0.1
-PAUSE_MAX_S = 5.0  # half the expiry of a lease, so that its holder renews it after an outage before a rival takes it
+# Half the expiry of a lease, so that after an outage its holder renews it before another job takes it.
+PAUSE_MAX_S = 5.0
 
 
 class TransientError(ConnectionError):
-    """A request has failed, and may succeed if it is repeated.
+    """A request has failed, and may succeed if it is retried.
 
     Args:
-        what: has happened, such as ``503 SlowDown``.
-        remedy: for the user, if it does not pass.
-        retry_after_s: how long the server has asked to be left alone.
-        is_unreachable: nothing has answered at the address.
+        what: a description of the failure, such as ``503 SlowDown``.
+        remedy: advice for the user, in case the failure persists.
+        retry_after_s: the delay that the server requested before a retry.
+        is_unreachable: whether no server responded at the address.
     """
 
     def __init__(self, what: str, remedy: str, *, retry_after_s: float = 0.0, is_unreachable: bool = False) -> None:
@@ -59,9 +61,9 @@ _observer = contextvars.ContextVar("retry_observer", default=None)
 
 @contextlib.contextmanager
 def before_each_retry(observer: Callable[[TransientError, float], None]) -> Iterator[None]:
-    """Calls a function before a request of the body is repeated, with the failure and the seconds since the first.
+    """Calls ``observer`` before each retry in the body, with the failure and the seconds since the first failure.
 
-    An error of the function ends the request.
+    If the observer raises, the request ends with that error.
     """
     token = _observer.set(observer)
     try:
@@ -77,13 +79,14 @@ def announce_retry(failure: TransientError, failing_s: float) -> None:
 
 
 class RetryPolicy:
-    """How the requests to one store are repeated.
+    """Retries the requests to one store with exponential backoff.
 
     Args:
-        options: of the store; ``max_retries`` and ``retry_timeout`` are taken out.
+        options: the options of the store. ``max_retries`` and ``retry_timeout`` are removed from this dict.
 
     Attributes:
-        has_answered: the store is known to exist, so it is waited for even if nothing listens at its address now.
+        has_answered: whether the store is known to exist, so that the full timeout applies even while it is
+            unreachable.
 
     Raises:
         UsageError: an option is invalid.
@@ -99,10 +102,10 @@ class RetryPolicy:
         self.has_answered = False
 
     def run(self, request: Callable[[], T]) -> T:
-        """Returns the result of a request, which is repeated as long as it raises :class:`TransientError`.
+        """Returns the result of ``request``, retrying it while it raises :class:`TransientError`.
 
         Raises:
-            OutageError: it has failed for too long, or its caller no longer waits.
+            OutageError: the retries are exhausted, or the request was cancelled.
         """
         retries = 0
         failing_since = 0.0
@@ -124,7 +127,7 @@ class RetryPolicy:
             announce_retry(failure, time.monotonic() - failing_since)
 
     def _pause_s(self, failure: TransientError, retries: int, elapsed_s: float) -> float | None:
-        """Returns the pause before the next try; None if there is to be none."""
+        """Returns the delay before the next try, or None to give up."""
         import random
 
         timeout_s = self.timeout_s if self.has_answered or self._has_own_timeout else FIRST_CONTACT_S
@@ -139,7 +142,7 @@ class RetryPolicy:
 
 
 def _given_up(failure: TransientError, retries: int) -> OutageError:
-    what = f"{failure.what}, also after retries" if retries else failure.what
+    problem = f"{failure.what}, also after retries" if retries else failure.what
     if failure.retry_after_s:
-        what += f", and it asks for a pause of {failure.retry_after_s:,.0f} s"
-    return OutageError(f"{what}: {failure.remedy}")
+        problem += f", and it asks for a pause of {failure.retry_after_s:,.0f} s"
+    return OutageError(f"{problem}: {failure.remedy}")

@@ -1,10 +1,10 @@
-"""``s3://BUCKET``, at AWS or a compatible server, over mrcore's own requests.
+"""The store for ``s3://BUCKET``, at AWS or a compatible server, using mrcore's own HTTP client.
 
-No library allows the retry policy of :mod:`mrcore.storage.stores.retries`. obstore 0.12 hides the headers of an error,
-so ``Retry-After`` and the bucket's region are lost. It cannot repeat one part or one page from outside, takes a key
-that contains ``InternalError`` for a failed copy, and refuses answers because of headers and keys that a job does not
-need. botocore takes longer to import than a small job runs, in every worker. It remains the source of addresses and
-credentials, because obstore knows no profiles.
+No library supports the retry policy of :mod:`mrcore.storage.stores.retries`. obstore 0.12 hides the headers of an
+error, so ``Retry-After`` and the bucket's region are lost. It does not let the caller retry a single part or page,
+mistakes a key that contains ``InternalError`` for a failed copy, and rejects responses because of headers and keys that
+a job does not need. botocore takes longer to import than a small job runs, in every worker. It is still used for
+addresses and credentials, because obstore does not support profiles.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ DELETES_MAX = 1000  # keys in one request
 
 
 def open_bucket(root: str, settings: StoreSettings) -> Store:
-    """Returns the store of a bucket. obstore serves it if it needs something that only obstore has."""
+    """Returns the store for an S3 bucket: mrcore's own client, or obstore if the bucket or an option needs it."""
     options = dict(settings.options)
     retries = RetryPolicy(options)
     client_options = take_client_options(options)
@@ -70,7 +70,7 @@ def open_bucket(root: str, settings: StoreSettings) -> Store:
 
 
 class S3(Store):
-    """A bucket. :func:`open_bucket` has divided its options."""
+    """An S3 bucket. Create it with :func:`open_bucket`, which splits up the options."""
 
     copy_bytes_max = COPY_BYTES_MAX
     _retries: RetryPolicy
@@ -106,7 +106,7 @@ class S3(Store):
 
     @property
     def region(self) -> str:
-        """That of the bucket, as far as it is known."""
+        """The region of the bucket, as far as it is known."""
         return self._bucket.address.region
 
     def _forget_credentials(self) -> None:
@@ -115,14 +115,15 @@ class S3(Store):
     # ---- reading --------------------------------------------------------------------------------
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`."""
+        """Yields the objects under ``prefix``: recursively if ``deep``, and otherwise with the subdirectories."""
         return self._list(prefix, deep)
 
     def list_matches(self, prefix: str, stem: str) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list_matches`. A prefix of S3 may end anywhere."""
+        """Yields the entries of a directory that start with ``stem``, which S3 accepts as part of the prefix."""
         return self._list(prefix + stem, False)
 
     def _list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
+        """Yields the entries on all pages of a ListObjectsV2 listing, retrying each page separately."""
         query = {"list-type": "2", "prefix": prefix, "encoding-type": "url"}
         if not deep:
             query["delimiter"] = "/"
@@ -137,14 +138,15 @@ class S3(Store):
             query["continuation-token"] = token
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
+        """Returns an object's size and version, or None if it does not exist."""
         try:
             with self._head(key) as response:
                 return ObjectInfo(key, size_in(response), version_in(response))
         except FileNotFoundError:
             return None
         except PermissionError:
-            # Without the right to list the whole bucket, AWS says this of an absent key. That for a prefix can tell.
+            # Without permission to list the whole bucket, AWS answers 403 for a missing key. A listing of the key's
+            # prefix may still be allowed, and shows whether the key exists.
             with contextlib.suppress(PermissionError, RefusalError, FileNotFoundError):
                 first_entries = itertools.islice(self._list(key, False), 1000)  # a key sorts before longer ones
                 if all(entry.key != key for entry in first_entries):
@@ -152,20 +154,23 @@ class S3(Store):
             raise
 
     def _head(self, key: str) -> Response:
-        """A HEAD has no body with the reason of a refusal, such as an expired token, so a GET asks again."""
+        """Returns a response with an object's metadata.
+
+        A refused HEAD is repeated as a GET, because only a response body has the reason, such as an expired token.
+        """
         with contextlib.suppress(RefusalError, PermissionError):
             return self._bucket.send("HEAD", key, headers=self._options.customer_key)
         try:
             return self._bucket.send("GET", key, headers=self._options.customer_key | range_header(0, 1))
-        except NoRangesError:  # it is empty
+        except NoRangesError:  # the object is empty
             return self._bucket.send("GET", key, headers=self._options.customer_key)
 
     def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
-        """See :meth:`mrcore.Store.read`."""
+        """Returns the bytes ``[start, stop)`` of a version of an object."""
         return self.read_into(key, version, start, memoryview(bytearray(stop - start)))
 
     def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
-        """See :meth:`mrcore.Store.read_into`."""
+        """Fills ``buffer`` with the bytes at ``start`` of a version of an object, and returns it."""
         headers = dict(self._options.customer_key)
         if self.sends_conditions and not version.startswith((MODIFIED, UNVERSIONED, "W/")):
             headers["if-match"] = f'"{version}"'
@@ -178,10 +183,11 @@ class S3(Store):
     # ---- writing --------------------------------------------------------------------------------
 
     def put(self, key: str, file: BinaryIO) -> None:
-        """See :meth:`mrcore.Store.put`."""
+        """Creates or replaces an object with the bytes of a file."""
         self._put(key, file, {})
 
     def _put(self, key: str, file: BinaryIO, condition: dict[str, str], *, is_whole: bool = False) -> None:
+        """Uploads a file with the ``condition`` headers: in one PUT if it is small or ``is_whole``, else in parts."""
         part_bytes = part_bytes_for(file.seek(0, io.SEEK_END))
         file.seek(0)
         if part_bytes is None or is_whole:
@@ -192,7 +198,7 @@ class S3(Store):
             upload.complete(lambda: (self.head(key) or ObjectInfo(key)).version, condition)
 
     def check_put(self, key: str) -> None:
-        """Begins an upload in parts and aborts it, which needs the same rights and leaves no object."""
+        """Checks the write permission by starting and aborting a multipart upload, which leaves no object."""
         with self._begin_upload(key) as upload:
             self._retries.run(functools.partial(upload.send_part, 1, b"?"))
 
@@ -200,34 +206,38 @@ class S3(Store):
         return MultipartUpload(self._bucket, key, self._options, self._retries, self._assembly_timeout_s)
 
     def put_new(self, key: str, data: bytes) -> bool:
-        """See :meth:`mrcore.Store.put_new`."""
+        """Atomically creates an object unless it exists, and returns whether it did."""
         return self.put_new_file(key, io.BytesIO(data), is_whole=True)
 
     def put_new_file(self, key: str, file: BinaryIO, *, is_whole: bool = False) -> bool:
-        """Does the same for any file; with ``is_whole`` in one request, whose condition more stores honour."""
-        try:  # of two simultaneous requests, S3 may ask one to try again
+        """Creates an object from a file unless it exists, and returns whether it did.
+
+        ``is_whole`` forces a single PUT, for which more stores enforce the condition.
+        """
+        try:  # S3 may ask one of two concurrent requests to retry
             self._retries.run(lambda: self._put(key, file, {"if-none-match": "*"}, is_whole=is_whole))
         except FileExistsError:
             return False
         except RefusalError as error:
             if error.status != 501 and not re.search("(?i)NotImplemented|If-None-Match", error.answer):
                 raise
-            how = "if no other job writes there, add --store PREFIX,only_writer (only_writer=True)"
+            remedy = "if no other job writes there, add --store PREFIX,only_writer (only_writer=True)"
             if not self.sends_conditions:
-                how = "the state of a stream needs them even with only_writer: use another store, or a local state"
-            raise OSError(f"{error.answer}: the store may have no conditional writes: {how}") from None
+                remedy = "the state of a stream needs them even with only_writer: use another store, or a local state"
+            raise OSError(f"{error.answer}: the store may have no conditional writes: {remedy}") from None
         return True
 
     def copy(self, key: str, to: str) -> None:
-        """See :meth:`mrcore.Store.copy`."""
+        """Copies an object within the bucket with one CopyObject request."""
         headers = self._options.new_object | self._copy_source(key)
         self._bucket.ask("PUT", to, headers=headers, body=b"", timeout_s=self._assembly_timeout_s)
 
     def _copy_source(self, key: str) -> dict[str, str]:
+        """Returns the headers that name ``key`` as the source of a copy."""
         return self._options.copy_source | {"x-amz-copy-source": self._bucket.copy_source(key)}
 
     def delete(self, keys: Sequence[str]) -> None:
-        """See :meth:`mrcore.Store.delete`."""
+        """Deletes objects, in bulk if the server supports that. Missing keys are ignored."""
         for first in range(0, len(keys), DELETES_MAX):
             batch = [*keys[first : first + DELETES_MAX]]
             if self._deletes_in_bulk:
@@ -237,13 +247,13 @@ class S3(Store):
                 except RefusalError as error:
                     if error.status not in (400, 405, 501):  # Google answers 400
                         raise
-                    self._deletes_in_bulk = False  # the server has no such request
+                    self._deletes_in_bulk = False  # the server does not support bulk deletes
             for key in batch:
                 with contextlib.suppress(FileNotFoundError):
                     self._retries.run(functools.partial(self._bucket.send, "DELETE", key)).close()
 
     def _delete_batch(self, keys: Any) -> None:
-        """Deletes the keys of a list. After a failure, the list has those that are left."""
+        """Deletes a list of keys in one request. If some fail, it leaves only those in the list, and raises."""
         document = ElementTree.Element("Delete")
         ElementTree.SubElement(document, "Quiet").text = "true"
         for key in keys:
@@ -262,14 +272,14 @@ class S3(Store):
             raise error_for(403 if code == "AccessDenied" else 400, code if code.isalnum() else "", details=details)
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
-        """See :meth:`mrcore.storage.stores.aws_credentials.AwsAccess.settings_for_workers`."""
+        """Returns the settings for workers, with the resolved address and, if ``forward`` is set, the credentials."""
         complete = settings._replace(options={**self._given_options, **settings.options})
         shared = self._access.settings_for_workers(super().settings_for_workers(complete))
         return self._bucket.address.settings_for_workers(shared)
 
 
 def _entries_of(page: ElementTree.Element) -> Iterator[ObjectInfo]:
-    """Yields the objects and folders on a page of a listing. The marker ``d/`` of a folder is an empty ``d``."""
+    """Yields the objects and directories on a listing page. A directory marker ``d/`` becomes an empty ``d``."""
     decode = urllib.parse.unquote_plus if page.findtext("EncodingType") == "url" else str
     for entry in page.iterfind("Contents"):
         key = decode(entry.findtext("Key", ""))
@@ -282,7 +292,7 @@ def _entries_of(page: ElementTree.Element) -> Iterator[ObjectInfo]:
 
 
 def _seconds_of(timestamp: str) -> float:
-    """Returns the whole seconds of a time in a listing, since a header has no more; 0 if it is invalid."""
+    """Parses a listing's timestamp to whole Unix seconds, the precision of HTTP headers. Returns 0 if invalid."""
     try:
         return int(datetime.datetime.fromisoformat(timestamp).timestamp())
     except ValueError:

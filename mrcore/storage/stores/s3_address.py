@@ -1,8 +1,8 @@
 """Resolves the settings of S3 to the address of a bucket, once, in the driver.
 
-botocore reads the profile and builds a request, which is stopped before it is sent: its URL and the scope of its
-signature are the result. That takes half a second, so it is skipped where the settings leave nothing open. Local
-workers find the result in :mod:`mrcore.storage.stores.machine_cache`, and others get it as an option.
+botocore reads the profile and builds a request, which is intercepted before it is sent: its URL and the scope of its
+signature are the result. That takes half a second, so it is skipped if the settings already determine the address.
+Local workers find the result in :mod:`mrcore.storage.stores.machine_cache`, and remote workers get it as an option.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _IGNORED = (
     "auth_scheme_preference", "sigv4a_signing_region_set", "signature_version", "multipart_threshold",
     "multipart_chunksize", "max_bandwidth", "proxy_ca_bundle", "proxy_client_cert", "proxy_use_forwarding_for_https",
 )  # fmt: skip
-# In a profile, or after AWS_ in a variable, these may change the address.
+# Names of settings, in a profile or as AWS_* variables, that may change the address.
 _ADDRESS_SETTING = r"(?i:s3\w*|use_\w+|defaults_mode|data_path)"
 _ANY_SETTING = "|".join([_ADDRESS_SETTING, r"\w*endpoint_urls?|ca_bundle|request_checksum_calculation", *_IGNORED])
 _ORDINARY_REGION = r"(us|eu|ap|sa|ca|me|af|il|mx)-[a-z]+-[0-9]"
@@ -46,14 +46,14 @@ _BUCKET_IN_HOST = r"(.+)\.(?:s3(?:[.-](?!.*\bvpce\.)[\w.-]+)?\.amazonaws\.com(?:
 
 
 class Address(NamedTuple):
-    """Where the requests about a bucket go.
+    """The resolved address of an S3 bucket.
 
     Attributes:
-        url: of the bucket; that of an object adds a slash and the key.
+        url: the URL of the bucket. An object's URL adds a slash and the key.
         region, signing_name: the scope of signatures.
-        endpoint: the one that the user has set.
-        ca_bundle: the driver's file with further certificate authorities.
-        needs_check: only the server can tell whether the URL is that of this bucket.
+        endpoint: the endpoint that the user has set, if any.
+        ca_bundle: the path, on the driver, of a file with extra CA certificates.
+        needs_check: whether a request is needed to verify that the URL refers to this bucket.
     """
 
     url: str
@@ -64,7 +64,7 @@ class Address(NamedTuple):
     needs_check: bool = False
 
     def in_region(self, region: str) -> Address:
-        """Returns the address in the region that the server has named."""
+        """Returns this address moved to another region, such as one that the server has named."""
         if region == self.region or self.endpoint:
             return self._replace(region=region)
         _, _, host, *path = self.url.split("/")
@@ -73,12 +73,12 @@ class Address(NamedTuple):
         return self._replace(url="/".join([f"https://{host}", *path]), region=region)
 
     def settings_for_workers(self, shared: StoreSettings) -> StoreSettings:
-        """Adds this address, so that no setting of a worker's machine changes it."""
+        """Returns the settings with this address added, so that a worker's own AWS settings cannot change it."""
         resolved = self._replace(needs_check=False)._asdict()
         return shared._replace(options={**shared.options, RESOLVED: resolved})
 
     def files_for_workers(self) -> dict[str, str]:
-        """Returns the bundle by a name. It travels as a data file, since it may be too large for a variable."""
+        """Returns the CA bundle's path by its name as a data file. It may be too large for a variable."""
         return {self._bundle_name(): self.ca_bundle} if os.path.isfile(self.ca_bundle) else {}
 
     def _bundle_name(self) -> str:
@@ -87,7 +87,7 @@ class Address(NamedTuple):
         return f".mrcore-ca-{xxh3_64_hexdigest(os.fsencode(self.ca_bundle))}.pem"
 
     def authorities(self) -> str:
-        """Returns the certificates of the bundle, in PEM format."""
+        """Returns the certificates of the CA bundle in PEM format, or an empty string if none can be read."""
         if not self.ca_bundle:
             return ""
         path = json.loads(os.environ.get(FILES_VARIABLE, "{}")).get(self._bundle_name(), self.ca_bundle)
@@ -97,7 +97,9 @@ class Address(NamedTuple):
 
 
 def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any]) -> Address:
-    """Returns the address of a bucket. Takes the options about it out, and adds those that the profile sets.
+    """Returns the address of a bucket.
+
+    The address options are removed from ``options``, and options that the profile sets are added.
 
     Raises:
         UsageError: a setting is invalid, or may lead to another bucket.
@@ -137,14 +139,14 @@ def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any
     return address
 
 
-def ambiguous_bucket(bucket: str, why: str) -> UsageError:
-    """Returns the error for an endpoint by which requests could reach another bucket."""
-    how = f"set the endpoint of the service, without a bucket, and if that has no virtual hosts, {VIRTUAL}=false"
-    return UsageError(f"requests for s3://{bucket} could reach another bucket: {why}: {how}")
+def ambiguous_bucket(bucket: str, problem: str) -> UsageError:
+    """Returns the error for an endpoint through which requests could reach the wrong bucket."""
+    remedy = f"set the endpoint of the service, without a bucket, and if that has no virtual hosts, {VIRTUAL}=false"
+    return UsageError(f"requests for s3://{bucket} could reach another bucket: {problem}: {remedy}")
 
 
 class _Query(NamedTuple):
-    """What an address depends on, beside the environment and the profile's content."""
+    """The inputs that determine an address, in addition to the environment and the profile's content."""
 
     bucket: str
     profile: str | None
@@ -155,10 +157,13 @@ class _Query(NamedTuple):
 
 
 def _profile(name: str | None, has_endpoint: bool, has_region: bool) -> dict[str, str]:
-    """Returns the settings of the profile, overlaid with those that it has for S3."""
+    """Returns the settings of an AWS profile, with its S3 section applied on top.
+
+    If no profile can affect the address, it returns an empty dict without loading botocore.
+    """
     text = profiles_text()
     has_settings = re.search(rf"(?im)^\s*({_ANY_SETTING}{'' if has_region else '|region'})\s*[=:]", text)
-    # A mistyped profile must not send to AWS what is meant for that profile's server.
+    # Without an endpoint, always load a named profile: a typo must not send its server's requests to AWS.
     if not has_settings and (has_endpoint or not (name or (text and os.environ.get("AWS_PROFILE")))):
         return {}
 
@@ -168,11 +173,11 @@ def _profile(name: str | None, has_endpoint: bool, has_region: bool) -> dict[str
         services = session.full_config.get("services", {})
         if "services" in profile and profile["services"] not in services:
             _note_once(f"the AWS setting services is ignored: there is no section [services {profile['services']}]")
-        for_s3 = profile["s3"] if isinstance(profile.get("s3"), dict) else {}
+        s3_settings = profile["s3"] if isinstance(profile.get("s3"), dict) else {}
         endpoint = services.get(profile.get("services"), {}).get("s3", {}).get("endpoint_url")
-        if "endpoint_url" in for_s3:
+        if "endpoint_url" in s3_settings:
             _note_once("the AWS setting s3.endpoint_url is ignored, as by the AWS CLI: move endpoint_url out of s3")
-        merged = profile | for_s3 | {"endpoint_url": endpoint or profile.get("endpoint_url")}
+        merged = profile | s3_settings | {"endpoint_url": endpoint or profile.get("endpoint_url")}
         return {key: str(value) for key, value in merged.items() if value and not key.startswith("aws_")}, math.inf
 
     try:
@@ -185,6 +190,7 @@ def _profile(name: str | None, has_endpoint: bool, has_region: bool) -> dict[str
 
 
 def _at_aws(query: _Query, profile: dict[str, str]) -> Address:
+    """Returns the address of a bucket at AWS. botocore is used only for unusual names, regions or settings."""
     names = [*profile, *[name.removeprefix("AWS_") for name in os.environ if name.startswith("AWS_")]]
     is_ordinary = re.fullmatch(_ORDINARY_REGION, query.region) and re.fullmatch(_ORDINARY_BUCKET, query.bucket)
     if not is_ordinary or query.is_virtual is not None or any(re.fullmatch(_ADDRESS_SETTING, name) for name in names):
@@ -193,6 +199,7 @@ def _at_aws(query: _Query, profile: dict[str, str]) -> Address:
 
 
 def _at_endpoint(query: _Query, endpoint: str, profile: dict[str, str]) -> Address:
+    """Returns the address of a bucket at a custom endpoint. Raises UsageError if it could be another bucket's."""
     check_endpoint(endpoint)
     bucket = query.bucket
     base = endpoint.rstrip("/")
@@ -200,29 +207,29 @@ def _at_endpoint(query: _Query, endpoint: str, profile: dict[str, str]) -> Addre
     host = parts.hostname or ""
     if bucket.startswith("arn:") or bucket.endswith("--op-s3") or host.startswith("s3-accelerate."):
         return _by_botocore(query)
-    in_host = re.fullmatch(_BUCKET_IN_HOST, host)
-    if in_host and (in_host[1] != bucket or not query.is_virtual):
-        raise ambiguous_bucket(bucket, f"the endpoint {base} is that of the bucket {in_host[1]}")
+    host_match = re.fullmatch(_BUCKET_IN_HOST, host)
+    if host_match and (host_match[1] != bucket or not query.is_virtual):
+        raise ambiguous_bucket(bucket, f"the endpoint {base} belongs to the bucket {host_match[1]}")
     is_ip_address = re.fullmatch(r"[0-9.]+|.*:.*", host) is not None
-    begins_host = not is_ip_address and f"{host}.".startswith(f"{bucket.lower()}.")
-    if query.is_virtual:  # obstore, whose option this is, wants the bucket in the endpoint
-        if parts.path.endswith(f"/{bucket}") or (begins_host and not parts.path):
-            return Address(base, query.region, endpoint=endpoint, needs_check=not in_host)
+    host_starts_with_bucket = not is_ip_address and f"{host}.".startswith(f"{bucket.lower()}.")
+    if query.is_virtual:  # this option comes from obstore, which expects the bucket in the endpoint
+        if parts.path.endswith(f"/{bucket}") or (host_starts_with_bucket and not parts.path):
+            return Address(base, query.region, endpoint=endpoint, needs_check=not host_match)
         if parts.path or is_ip_address:
             raise ambiguous_bucket(bucket, f"{VIRTUAL} is set, but the endpoint {base} does not name this bucket")
     if profile.get("use_accelerate_endpoint", "").lower() == "true":
         _note_once(f"the AWS setting use_accelerate_endpoint is ignored, because the endpoint {base} is set")
-    # botocore would add nothing to this, and refuses names that compatible servers have, such as the host minio_1.
+    # botocore would give the same URL, but rejects names that compatible servers use, such as the host minio_1.
     address = Address(f"{base}/{bucket}", query.region, endpoint=endpoint)
     wants_virtual = profile.get("addressing_style") == "virtual" if query.is_virtual is None else query.is_virtual
-    if wants_virtual or re.search("fips|global", query.region):  # such regions stand for others
+    if wants_virtual or re.search("fips|global", query.region):  # these are aliases of other regions
         address = _by_botocore(query)
-    may_have_bucket = parts.path or begins_host or re.search(r"\.s3[.-]", host)
+    may_have_bucket = parts.path or host_starts_with_bucket or re.search(r"\.s3[.-]", host)
     return address._replace(needs_check=bool(may_have_bucket) or address.url != f"{base}/{bucket}")
 
 
 class _NotSentError(Exception):
-    """Carries a request out of botocore."""
+    """Aborts a botocore request before it is sent, and carries the request as its argument."""
 
 
 def _stop(request: Any, **_: object) -> NoReturn:
@@ -230,34 +237,36 @@ def _stop(request: Any, **_: object) -> NoReturn:
 
 
 def _by_botocore(query: _Query) -> Address:
+    """Returns the address that botocore resolves, cached for all processes on this machine."""
     return Address(*machine_cache.cached(aws_topic(query), lambda _: (_build_request(query), math.inf)).value)
 
 
 def _build_request(query: _Query) -> Address:
+    """Returns a bucket's address, taken from a request that botocore builds and signs but does not send."""
     from botocore.config import Config
     from botocore.exceptions import BotoCoreError
 
     if re.match(r"arn:[\w-]+:s3::[0-9]", query.bucket):
-        what = f"{query.bucket} is a Multi-Region Access Point, whose signatures (SigV4A) are not supported"
-        raise UsageError(f"{what}: name one of its buckets")
-    for_s3: dict[str, Any] = {"use_accelerate_endpoint": False} if query.endpoint else {}
+        problem = f"{query.bucket} is a Multi-Region Access Point, whose signatures (SigV4A) are not supported"
+        raise UsageError(f"{problem}: name one of its buckets")
+    s3_settings: dict[str, Any] = {"use_accelerate_endpoint": False} if query.endpoint else {}
     if query.is_virtual is not None:
-        for_s3["addressing_style"] = "virtual" if query.is_virtual else "path"
+        s3_settings["addressing_style"] = "virtual" if query.is_virtual else "path"
     session = open_session(query.profile)
     # The mode "auto" would ask the instance metadata service, only to choose timeouts.
     mode = "standard" if session.get_config_variable("defaults_mode") == "auto" else None
     session.set_credentials("unused", "unused")
     try:
-        config = Config(s3=for_s3, signature_version="s3v4", defaults_mode=mode)
-        given_region = query.region if query.has_region else None
-        client = session.create_client("s3", given_region, endpoint_url=query.endpoint, verify=True, config=config)
+        config = Config(s3=s3_settings, signature_version="s3v4", defaults_mode=mode)
+        explicit_region = query.region if query.has_region else None
+        client = session.create_client("s3", explicit_region, endpoint_url=query.endpoint, verify=True, config=config)
         client.meta.events.register("before-send", _stop)
         client.head_object(Bucket=query.bucket, Key="key")
     except _NotSentError as stopped:
         request = stopped.args[0]
     except (BotoCoreError, ValueError) as error:
-        why = shown(" ".join(str(error).split()).rstrip("."))
-        raise UsageError(f"no address for s3://{query.bucket}: {why}: correct the name or the AWS settings") from None
+        cause = shown(" ".join(str(error).split()).rstrip("."))
+        raise UsageError(f"no address for s3://{query.bucket}: {cause}: correct the name or the AWS settings") from None
     # The header begins with Credential=KEY/DATE/REGION/SERVICE/.
     region, signing_name = os.fsdecode(request.headers["Authorization"]).split("/")[2:4]
     return Address(request.url.rpartition("/")[0], region, signing_name, query.endpoint)
@@ -265,5 +274,6 @@ def _build_request(query: _Query) -> Address:
 
 @functools.cache
 def _note_once(text: str) -> None:
+    """Shows a message to the user once, and only in the driver."""
     if not machine_cache.is_worker():
         note(text)

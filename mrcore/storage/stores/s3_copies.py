@@ -17,7 +17,7 @@ RANGE_BYTES_MAX = 256 << 20  # a server copies this well within the timeout of a
 
 
 class RangeCopier:
-    """The ``UploadPartCopy`` requests of a bucket.
+    """Copies large objects within a bucket with ``UploadPartCopy`` requests.
 
     Args:
         begin_upload: returns an upload to a key, with the headers that all new objects get.
@@ -37,11 +37,11 @@ class RangeCopier:
         self._head = head
 
     def copy(self, key: str, to: str, size: int, limit: int, threads: int, guard: Callable[[], None]) -> None:
-        """Creates or replaces the object ``to``, whole or not at all.
+        """Atomically creates or replaces the object ``to`` with a copy of ``key``, which has ``size`` bytes.
 
         Args:
-            limit: no range is larger, as far as S3 allows that.
-            guard: is called just before the object appears, and raises an error if it must not.
+            limit: the maximum size of a range, unless S3's limits on parts require more.
+            guard: called just before the object becomes visible. It raises to prevent that.
         """
         range_bytes = max(PART_BYTES, min(limit, RANGE_BYTES_MAX), -(-size // PARTS_MAX))
         source = self._source_headers(key)
@@ -57,9 +57,12 @@ class RangeCopier:
             upload.complete(lambda: (self._head(to) or ObjectInfo(to)).version)
 
     def abort_uploads(self, key: str, guard: Callable[[], None]) -> None:
-        """Aborts the unfinished uploads to a key, if the store and the rights allow it. MinIO lists none by folder."""
+        """Aborts the unfinished multipart uploads to a key, if the store and the permissions allow it.
+
+        It takes a single key, because MinIO cannot list uploads by directory.
+        """
         with contextlib.suppress(OSError):
             for upload in self._bucket.ask("GET", "", {"uploads": "", "prefix": key}).iterfind("Upload"):
                 if upload.findtext("Key") == key and (upload_id := upload.findtext("UploadId")):
-                    guard()  # after the listing, so that this is no upload of a later job
+                    guard()  # checked after the listing, so that the upload cannot be a later job's
                     self._bucket.send("DELETE", key, {"uploadId": upload_id}).close()

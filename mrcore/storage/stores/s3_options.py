@@ -1,4 +1,4 @@
-"""The options of a bucket of S3, as headers and switches. They have obstore's names, also as ``AWS_*`` variables."""
+"""Converts S3 options to headers and flags. The options use obstore's names, also as ``AWS_*`` variables."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 CUSTOMER_KEY = "sse_customer_key_base64"
-COPY_BYTES_MAX = 5 << 30  # of an object that one request copies
+COPY_BYTES_MAX = 5 << 30  # the largest object that one request can copy
 CHECKSUMS = "request_checksum_calculation"
 OBJECT_HEADERS = {"acl": "x-amz-acl", "storage_class": "x-amz-storage-class"}
-ARCHIVE_CLASS = r"(?i)GLACIER|.*ARCHIVE"  # whose objects cannot be read or copied until they are restored
+ARCHIVE_CLASS = r"(?i)GLACIER|.*ARCHIVE"  # storage classes whose objects must be restored before a read or copy
 SUPPORTED = (
     *OBJECT_HEADERS,
     CHECKSUMS,
@@ -34,19 +34,23 @@ SUPPORTED = (
     "virtual_hosted_style_request",
     "disable_bulk_delete",
 )
-"""mrcore's own client knows these. With any other option, obstore is the client."""
-_ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # whose variables count, too
-_WORK_KEY = r"(^|/)((_work|leases)/lease-[0-9]+$|_work/[0-9a-f]{32}/)"  # of outputs and of the states of streams
+"""The options that mrcore's own client supports. Any other option selects obstore as the client."""
+_ONLY_OBSTORE = ("checksum_algorithm", "s3_express")  # also read from AWS_* variables
+# Matches the leases and work objects of outputs and of stream states.
+_WORK_KEY = r"(^|/)((_work|leases)/lease-[0-9]+$|_work/[0-9a-f]{32}/)"
 _SSE = "x-amz-server-side-encryption"
 
 
 def with_variables(options: Mapping[str, Any]) -> dict[str, Any]:
-    """Returns options without ``aws_`` before their names, together with those that the environment sets."""
+    """Returns the options with any ``aws_`` prefix removed, merged with those from ``AWS_*`` variables."""
     variables = {name: os.environ.get(f"AWS_{name.upper()}") for name in (*SUPPORTED, *_ONLY_OBSTORE)}
-    given = {name.lower().removeprefix("aws_"): value for name, value in options.items()}
+    explicit_options = {name.lower().removeprefix("aws_"): value for name, value in options.items()}
     # AWS_ACL and AWS_STORAGE_CLASS belong to other programs, and must not make a result public or archive it.
-    merged = {name: value for name, value in variables.items() if value and name not in OBJECT_HEADERS} | given
-    # A key without a method would be ignored. And workers get the method, but not a customer's key.
+    merged = {
+        name: value for name, value in variables.items() if value and name not in OBJECT_HEADERS
+    } | explicit_options
+    # Infer the encryption method, without which a key would be ignored. Workers receive the method even though they do
+    # not receive a customer key.
     if "sse_kms_key_id" in merged:
         merged.setdefault("server_side_encryption", "aws:kms")
     elif CUSTOMER_KEY in merged:
@@ -55,13 +59,13 @@ def with_variables(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 class S3Options:
-    """What the options mean for requests.
+    """The request headers and flags that a bucket's options imply.
 
     Attributes:
-        every_request: headers for all requests.
-        new_object: further ones for a request that makes an object, or begins an upload in parts.
-        customer_key: those for a request that reads an object, or uploads a part.
-        copy_source: further ones for a copy.
+        every_request: the headers for all requests.
+        new_object: extra headers for creating an object or starting a multipart upload.
+        customer_key: extra headers for reading an object or uploading a part.
+        copy_source: extra headers for a copy.
 
     Raises:
         UsageError: an option is invalid.
@@ -97,8 +101,9 @@ class S3Options:
     def attributes_of(self, key: str) -> dict[str, str]:
         """Returns the headers with the ACL and the storage class of a new object.
 
-        Work objects keep the default class, since colder ones bill a month or more for each. Manifests and markers
-        are never archived, since later jobs read them. The probe of a commit is, to see that the store has the class.
+        Work objects keep the default class, because colder classes bill at least a month per object. Manifests and
+        markers are never archived, because later jobs read them. A commit's probe object does get the class, to test
+        that the store supports it.
         """
         is_hidden = re.match(r"_|\.(?!probe\.)", key.rpartition("/")[2])
         if re.search(_WORK_KEY, key) or (is_hidden and self.archives):
@@ -107,7 +112,10 @@ class S3Options:
 
 
 def _object_header(options: Mapping[str, Any], name: str, example: str) -> dict[str, str]:
-    """The store judges the value, since each has its own set."""
+    """Returns the header for the option ``acl`` or ``storage_class``, or an empty dict if the option is not set.
+
+    Only the syntax is checked, because each store has its own set of values.
+    """
     if options.get(name) is None:
         return {}
     if not re.fullmatch(r"[A-Za-z][\w-]{0,63}", str(options[name]), re.ASCII):
@@ -116,13 +124,14 @@ def _object_header(options: Mapping[str, Any], name: str, example: str) -> dict[
 
 
 def _managed_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the headers for server-side encryption with keys that S3 or KMS manages, if it is configured."""
     key_id = options.get("sse_kms_key_id")
     method = options.get("server_side_encryption")
     if method is None:
         return {}
     if method not in ("AES256", "aws:kms", "aws:kms:dsse"):
-        how = "write AES256, aws:kms, aws:kms:dsse or sse-c"
-        raise UsageError(f"invalid server_side_encryption of a store: {shown(str(method))}: {how}")
+        remedy = "write AES256, aws:kms, aws:kms:dsse or sse-c"
+        raise UsageError(f"invalid server_side_encryption of a store: {shown(str(method))}: {remedy}")
     headers = {_SSE: method}
     if key_id and method != "AES256":
         if not (str(key_id).isascii() and str(key_id).isprintable()):
@@ -135,11 +144,14 @@ def _managed_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
 
 
 def _customer_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
+    """Returns the headers for server-side encryption with a customer key (SSE-C), if it is configured."""
     if options.get("server_side_encryption") != "sse-c":
         return {}
     if CUSTOMER_KEY not in options:
-        how = f"set AWS_{CUSTOMER_KEY.upper()} on every machine, or send the driver's key with forward (forward=True)"
-        raise UsageError(f"server_side_encryption=sse-c needs a key: {how}")
+        remedy = (
+            f"set AWS_{CUSTOMER_KEY.upper()} on every machine, or send the driver's key with forward (forward=True)"
+        )
+        raise UsageError(f"server_side_encryption=sse-c needs a key: {remedy}")
     try:
         key = base64.b64decode(str(options[CUSTOMER_KEY]), validate=True)
     except (binascii.Error, ValueError):
@@ -152,5 +164,5 @@ def _customer_key_headers(options: Mapping[str, Any]) -> dict[str, str]:
 
 
 def content_md5(content: bytes) -> str:
-    """Returns the checksum that S3 wants in headers."""
+    """Returns the Base64-encoded MD5 digest that S3 expects in headers."""
     return base64.b64encode(hashlib.md5(content, usedforsecurity=False).digest()).decode()

@@ -1,4 +1,4 @@
-"""Sends single requests to a bucket of S3: their addresses, signatures and errors, in the bucket's own region."""
+"""Builds, signs and sends single requests to an S3 bucket, following it to its own region."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.s3_options import S3Options
 
 _DOCUMENT_BYTES_MAX = 64 << 20  # a page of 1,000 keys has at most 4 MiB
-_HASHED_BYTES_MAX = 1 << 20  # of a body that gets both MD5 and SHA-256
-# The root of the answer, by the method and a parameter of the request. Some servers name it after the operation.
+_HASHED_BYTES_MAX = 1 << 20  # the largest body that gets both an MD5 and a SHA-256
+# The expected XML root of a response, by method and query parameter. Some servers name it after the operation.
 _ROOTS = {
     ("GET", "list-type"): "List(Bucket|Objects)(V2)?",
     ("GET", "uploads"): "ListMultipartUploads",
@@ -36,10 +36,10 @@ _ROOTS = {
 
 
 class Bucket:
-    """The way to one bucket. Nothing here is repeated, except in another region or with a signed body.
+    """Sends signed requests to one bucket. It retries only to switch the region or to add the payload hash.
 
     Attributes:
-        address: the one that was given, until the server names another region.
+        address: the address of the bucket, which is updated if the server names another region.
     """
 
     def __init__(self, name: str, address: Address, access: AwsAccess, options: S3Options, client: HttpClient) -> None:
@@ -59,7 +59,7 @@ class Bucket:
         body: bytes | None = None,
         timeout_s: float = 0.0,
     ) -> Response:
-        """Returns a successful answer to a request about a key, or with an empty one about the bucket.
+        """Sends a request for an object, or for the bucket if ``key`` is empty, and returns the 2xx response.
 
         Raises:
             OSError: see :func:`mrcore.storage.stores.service_errors.error_for`.
@@ -106,23 +106,23 @@ class Bucket:
         body: bytes | None = None,
         timeout_s: float = 0.0,
     ) -> ElementTree.Element:
-        """Does what :meth:`send` does, and returns the XML of the answer, with local names as its tags.
+        """Sends a request like :meth:`send`, and returns the parsed XML response with namespaces removed.
 
-        A slow operation answers 200 at once, and reports its failure in the body. Only the root element tells, since
-        the rest repeats keys, which may be named like errors.
+        A slow operation responds with 200 at once, and reports a failure in the body. Only the root element is checked
+        for that, because the rest contains keys, which may be named like errors.
         """
         with self.send(method, key, query, headers, body, timeout_s) as response:
             text = response.read(_DOCUMENT_BYTES_MAX).lstrip()
         if method == "PUT" and response.header("content-length") == "0":
-            raise RefusalError(501, "the server takes a copy for an empty upload")
+            raise RefusalError(501, "the server treats a copy request as an empty upload")
         if re.search(rb"(?i)<!DOCTYPE|<html", text[:200]):
             raise OSError(f"{shown(self._client.address)} answers with a web page: give the endpoint of its S3 API")
         if b"\0" not in text[:4]:  # else it is UTF-16
             text = re.sub(CONTROL_CHARACTER.encode(), b"\x7f", text)  # such keys are refused later
         try:
             document = ElementTree.fromstring(text)
-        except (ElementTree.ParseError, LookupError, ValueError):  # the latter two: for the name of its encoding
-            # Without a length, nothing else shows that it was cut.
+        except (ElementTree.ParseError, LookupError, ValueError):  # the last two come from an invalid encoding name
+            # Without a Content-Length, invalid XML is the only sign of a truncated response.
             raise no_answer(self._client.address, "connection lost") from None
         for element in document.iter():
             element.tag = element.tag.rpartition("}")[2]
@@ -132,8 +132,8 @@ class Bucket:
             raise response.error(ElementTree.tostring(document, encoding="unicode"))
         root = next(_ROOTS[method, name] for name in (*(query or ()), "") if (method, name) in _ROOTS)
         if not re.fullmatch(f"({root})(Result|Output|Response)", document.tag):
-            what = f"the answer is no {'listing' if method == 'GET' else 'confirmation'}, but <{document.tag[:60]}>"
-            raise OSError(f"{what}: check the endpoint, and virtual_hosted_style_request")
+            problem = f"the answer is no {'listing' if method == 'GET' else 'confirmation'}, but <{document.tag[:60]}>"
+            raise OSError(f"{problem}: check the endpoint, and virtual_hosted_style_request")
         return document
 
     def copy_source(self, key: str) -> str:
@@ -141,29 +141,32 @@ class Bucket:
         return urllib.parse.quote(f"{self.name}/object/{key}" if self.name.startswith("arn:") else f"{self.name}/{key}")
 
     def check_address(self) -> None:
-        """Raises UsageError if the server shows that it takes the address for something else than this bucket."""
+        """Raises UsageError if a test listing shows that the address does not refer to this bucket."""
         url = self.address.url
         has_path = url.count("/") > 2
         root, name = self._probe("")
         if root == "NoSuchKey" and has_path:
-            raise ambiguous_bucket(self.name, f"the server takes {url} for an object, so the endpoint names a bucket")
+            raise ambiguous_bucket(self.name, f"the server treats {url} as an object, so the endpoint names a bucket")
         if root == "ListBucketResult" and name:
             if name.lower() != self.name.lower() and not self.name.endswith("-s3alias"):
-                raise ambiguous_bucket(self.name, f"the server takes {url} for the bucket {shown(name[:100])}")
-        # A server without virtual hosts would take the first folder of each key for the bucket.
+                raise ambiguous_bucket(self.name, f"the server treats {url} as the bucket {shown(name[:100])}")
+        # A server without virtual hosts would treat the first component of each key as the bucket.
         elif root == "ListAllMyBucketsResult" or self._probe(self.name)[0] == "ListBucketResult":
             raise ambiguous_bucket(self.name, f"the server finds no bucket in the address {url}")
         elif not root and self.name in ("s3", "minio", "storage") and url in (self.address.endpoint or ""):
-            raise ambiguous_bucket(self.name, f"{url} may be the whole service, and allows no listing that would tell")
+            raise ambiguous_bucket(self.name, f"{url} may be the whole service, and allows no listing to check that")
 
     def _probe(self, key: str) -> tuple[str, str]:
-        """Asks for a listing, and returns the root and the name in the answer; both are empty if it tells nothing."""
+        """Requests a listing, and returns the response's root tag and bucket name, or empty strings if it fails.
+
+        A NoSuchKey error is returned as the root tag.
+        """
         try:
             with self.send("GET", key, {"list-type": "2", "max-keys": "1"}) as response:
                 document = ElementTree.fromstring(response.read(1 << 20).lstrip())
         except ConnectionError:
             raise
-        except (OSError, ElementTree.ParseError, LookupError, ValueError) as error:  # a job may lack the right to list
+        except (OSError, ElementTree.ParseError, LookupError, ValueError) as error:  # a job may lack permission to list
             return "NoSuchKey" if str(error).startswith("404 NoSuchKey") else "", ""
         return document.tag.rpartition("}")[2], document.findtext("{*}Name", "").strip()
 
@@ -178,6 +181,7 @@ class Bucket:
         *,
         skips_hash: bool,
     ) -> Mapping[str, str]:
+        """Returns all headers of a request, including its signature unless ``keys`` is None."""
         headers = {**self._client.headers, **self._options.every_request, **headers}
         if keys is None:
             return headers
@@ -195,7 +199,7 @@ def _url(address: Address, key: str, query: Mapping[str, str]) -> str:
 
 
 def _region_in(response: Response, error_text: str) -> str:
-    """Returns the region that an error names as the bucket's; empty if it names none."""
+    """Returns the bucket's region according to an error response, or an empty string if it names none."""
     if response.status not in (301, 302, 307, 400, 403):
         return ""
     region = response.header("x-amz-bucket-region") or error_field(error_text, "Region")

@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.aws_credentials import Keys
 
 UNSIGNED_PAYLOAD = "UNSIGNED-PAYLOAD"
-_SIGNED = ("x-amz-", "content-md5", "content-type", "if-")  # beginnings of names; proxies may change other headers
+_SIGNED = ("x-amz-", "content-md5", "content-type", "if-")  # name prefixes; proxies may change other headers
 _DEFAULT_PORTS = {"http": ":80", "https": ":443"}
 
 
 def encode_query(query: Mapping[str, str]) -> str:
-    """Returns a query in the canonical form, which is also sent."""
+    """Returns a query string in SigV4's canonical form, which is used both for signing and for sending."""
     return "&".join([f"{name}={urllib.parse.quote(value, safe='')}" for name, value in sorted(query.items())])
 
 
@@ -36,8 +36,8 @@ def signed_headers(
     """Returns the headers of a request with its signature.
 
     Args:
-        url: with its path and its query in the canonical form.
-        headers: with names in lower case.
+        url: the URL, with its path and query in canonical form.
+        headers: the headers, with names in lower case.
         payload_hash: the SHA-256 of the body in hexadecimal, or :data:`UNSIGNED_PAYLOAD`.
     """
     parts = urllib.parse.urlsplit(url)

@@ -1,4 +1,4 @@
-"""Uploads a large object to S3 in parts. Each request is repeated by itself, and a failed upload is aborted."""
+"""Uploads a large object to S3 in parts. Each request is retried separately, and a failed upload is aborted."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ T = TypeVar("T")
 
 PARTS_IN_FLIGHT = 3
 ABORT_RETRIES = 3
-_LOOK_S = 0.05  # between two looks at whether the caller still waits
+_LOOK_S = 0.05  # the interval between checks for cancellation
 
 
 class MultipartUpload:
-    """One upload; a context manager, whose end aborts it unless it is complete.
+    """An S3 multipart upload; a context manager that aborts the upload on exit unless it was completed.
 
     Args:
-        timeout_s: how long the server may be silent about a part, or while it assembles the object.
+        timeout_s: the read timeout for uploading a part and for completing the upload.
     """
 
     def __init__(self, bucket: Bucket, key: str, options: S3Options, retries: RetryPolicy, timeout_s: float) -> None:
@@ -44,7 +44,7 @@ class MultipartUpload:
         self._retries = retries
         self._timeout_s = timeout_s
         self._id = ""
-        self._tags: dict[int, str] = {}  # the ETags of the parts that have arrived, by their numbers
+        self._tags: dict[int, str] = {}  # the ETags of the uploaded parts, by part number
         self._has_ended = threading.Event()
         self._exit = contextlib.ExitStack()
 
@@ -54,7 +54,7 @@ class MultipartUpload:
             begin = functools.partial(self._bucket.ask, "POST", self._key, {"uploads": ""}, self._options.new_object)
             self._id = self._retries.run(begin).findtext("UploadId", "")
             if not self._id:
-                raise OSError("the store does not begin an upload in parts: check the endpoint")
+                raise OSError("the store returned no ID for a multipart upload: check the endpoint")
             stack.callback(self._abort)
             self._exit = stack.pop_all()
         return self
@@ -68,24 +68,27 @@ class MultipartUpload:
         self._add_parts(parts, self.send_part, PARTS_IN_FLIGHT)
 
     def copy_parts(self, sources: Sequence[Mapping[str, str]], threads: int) -> None:
-        """Has the server copy parts, so many at a time. Each is given by the headers that name its source."""
+        """Copies parts on the server, ``threads`` at a time. Each is given by the headers that name its source."""
         self._add_parts(iter(sources), self._copy_part, min(threads, len(sources)))
 
     def _add_parts(self, parts: Iterator[T], add_part: Callable[[int, T], str], threads: int) -> None:
-        """This thread only waits, so it can abort while a request is stalled."""
+        """Calls ``add_part`` for each part in ``threads`` threads, with retries, and records the ETags.
+
+        The calling thread only waits, so that it can abort the upload while a request is stalled.
+        """
         numbered_parts = enumerate(parts, 1)
-        reading = threading.Lock()
+        iterator_lock = threading.Lock()
         outcomes = queue.SimpleQueue[BaseException | None]()
 
         def send_some() -> None:
             try:
                 while not self._has_ended.is_set():
-                    with reading:
+                    with iterator_lock:
                         number, part = next(numbered_parts, (0, None))
                     if part is None:
                         break
                     self._tags[number] = self._retries.run(functools.partial(add_part, number, part))
-                    del part  # before the next one is read
+                    del part  # free it before reading the next part
                 outcomes.put(None)
             except BaseException as error:
                 outcomes.put(error)
@@ -102,7 +105,7 @@ class MultipartUpload:
                 running -= 1
 
     def send_part(self, number: int, part: bytes) -> str:
-        """Uploads a part once, and returns its ETag."""
+        """Uploads a part without retrying, and returns its ETag."""
         query = self._part_query(number)
         with self._bucket.send("PUT", self._key, query, self._options.customer_key, part, self._timeout_s) as response:
             return response.header("etag")
@@ -118,11 +121,11 @@ class MultipartUpload:
         return {"partNumber": str(number), "uploadId": self._id}
 
     def complete(self, current_version: Callable[[], str], condition: Mapping[str, str] | None = None) -> None:
-        """Makes the object of the parts.
+        """Completes the upload, which assembles the object from its parts.
 
         Args:
-            current_version: returns the ETag that the key has now; empty if there is no object.
-            condition: further headers.
+            current_version: returns the key's current ETag, or an empty string if there is no object.
+            condition: conditional headers, such as ``if-none-match``.
 
         Raises:
             FileExistsError: the condition has failed.
@@ -144,12 +147,12 @@ class MultipartUpload:
         )
         try:
             self._retries.run(request)
-        except FileExistsError:  # perhaps by an earlier try, whose answer was lost
+        except FileExistsError:  # an earlier try may have created it, and its response was lost
             with contextlib.suppress(PermissionError):
                 if self._retries.run(current_version) == self._expected_version():
                     return
             raise
-        except FileNotFoundError:  # which is also what a server says if the answer to an earlier try was lost
+        except FileNotFoundError:  # also happens if an earlier try succeeded and its response was lost
             if self._retries.run(current_version) != self._expected_version():
                 raise TransientError("404 NoSuchUpload", "check that nothing aborts uploads in the bucket") from None
         self._id = ""
@@ -162,7 +165,7 @@ class MultipartUpload:
         return None
 
     def _abort(self) -> None:
-        """Frees the parts. The error that has led here is the one to report, so this neither raises nor takes long."""
+        """Aborts an incomplete upload. It gives up quickly and raises nothing, so the original error is reported."""
 
         def abort() -> None:
             self._bucket.send("DELETE", self._key, {"uploadId": self._id}).close()
@@ -170,7 +173,7 @@ class MultipartUpload:
         if not self._id:
             return
         try:
-            # A new context has no cancelled caller, which would allow no retry.
+            # Use a new context, because a cancelled request in the current one would prevent retries.
             contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
         except PermissionError:
             note(f"an unfinished multipart upload of {shown(self._key)} stays: grant s3:AbortMultipartUpload")

@@ -1,4 +1,4 @@
-"""Turns the status and the error code of an HTTP answer into an error with a remedy, for all stores over HTTP."""
+"""Converts the status and error code of an HTTP response into an error with a remedy, for all HTTP stores."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ if TYPE_CHECKING:
 
 MESSAGE_CHARS_MAX = 600  # AWS names the role, the action, the resource and the policy in about 400
 _SECRET_CHARS_MIN = 6  # hiding shorter values would garble the message
-# Such as the signature that the server has expected, or a token that a library has fetched.
+# Matches secrets that mrcore does not know, such as the signature that the server expected or a library's token.
 _LIKELY_SECRET = r"(?i)[a-z0-9+%]{32}[\w+/=%.-]*|(?:(?<=signature=)|(?<=token=)|(?<=\bsig=))[^\s&,]+"
 CONTROL_CHARACTER = r"[\0-\x08\x0b\x0c\x0e-\x1f]|&#(?:x0*(?:1?[0-9a-fA-F])|0*(?:[12]?[0-9]|3[01]));"
-"""XML 1.0 has no control characters, but keys have, and servers send them anyway."""
+"""Matches control characters, which XML 1.0 forbids but servers send anyway when a key contains them."""
 _BUSY = "the store is busy or down: try later, or lower -j"
 _EXPIRED = "the credentials have expired: renew them"
 _NO_BUCKET = "no such bucket or container: check its name and the endpoint"
@@ -39,7 +39,7 @@ _EXPIRED_CODES = ("ExpiredToken", "TokenRefreshRequired", "RequestExpired")
 _WRONG_KEY_CODES = (
     "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken", "InvalidTokenId", "AuthenticationFailed",
 )  # fmt: skip
-# These come with a status that is otherwise final: 400, 403 or 409, or 200 for an answer that had begun.
+# Retryable codes whose status is otherwise final: 400, 403, 409, or 200 for an error after the response began.
 _TRANSIENT_CODES = (
     "RequestTimeout", "RequestTimeoutException", "PriorRequestNotComplete", "IncompleteBody", "BadDigest",
     "XAmzContentSHA256Mismatch", "ConditionalRequestConflict", "OperationAborted", "InternalError", "SlowDown",
@@ -53,15 +53,17 @@ class NoRangesError(OSError):
     """The server has answered a request for a range with the whole object, or refused the range."""
 
     def __init__(self) -> None:
-        super().__init__("the server does not send the range that is asked for: copy the object with its tool")
+        super().__init__(
+            "the server does not send the requested byte range: download the object with the store's own tool"
+        )
 
 
 class ExpiredCredentialsError(PermissionError):
-    """Temporary credentials have run out. Like an outage, that says nothing against the job."""
+    """Temporary credentials have expired. Like an outage, this is not a fault of the job."""
 
 
 class RefusalError(OSError):
-    """A final answer for which there is no special remedy."""
+    """A non-retryable error response that has no specific remedy."""
 
     def __init__(self, status: int, answer: str) -> None:
         super().__init__(f"{answer}: the store refused the request: check the URL, the endpoint and the options")
@@ -78,11 +80,11 @@ def error_code(body: str) -> str:
 def error_field(body: str, name: str) -> str:
     """Returns the text of an element in the XML of an error, on one line; empty if there is none.
 
-    The XML may be cut, or stand inside the message of a library, so all that precedes a syntax error counts.
+    The XML may be truncated or embedded in a library's message, so everything before a syntax error is used.
     """
     from xml.etree import ElementTree
 
-    if root := re.search(r"<([\w.-]+:)?(Error|Code)", body):  # which skips any declaration of entities
+    if root := re.search(r"<([\w.-]+:)?(Error|Code)", body):  # starting here skips any entity declarations
         parser: Any = ElementTree.XMLPullParser()
         parser.feed(re.sub(CONTROL_CHARACTER, " ", body[root.start() :]))
         with contextlib.suppress(ElementTree.ParseError):
@@ -96,7 +98,8 @@ def error_details(body: str, secrets: Iterable[str], request_id: str = "") -> st
     """Returns the message and the request ID in the XML of an error, as printable text.
 
     Args:
-        secrets: keys, values of headers, and queries. A server may repeat them or their words, encoded or not.
+        secrets: the keys, header values and queries to redact. A server may echo them or parts of them, with or without
+            percent-encoding.
     """
     from urllib.parse import quote, unquote
 
@@ -116,7 +119,7 @@ def error_details(body: str, secrets: Iterable[str], request_id: str = "") -> st
 
 
 def error_for(status: int, code: str, retry_after_s: float = 0.0, details: str = "") -> OSError:
-    """Returns the error for an answer, with what :func:`error_details` has found in it."""
+    """Returns the exception for an HTTP status and error code. ``details`` comes from :func:`error_details`."""
     answer = f"{status} {code}".strip() + (f" ({details})" if details else "")
     if code in _EXPIRED_CODES:
         return ExpiredCredentialsError(f"{answer}: {_EXPIRED}")
@@ -142,10 +145,10 @@ def error_for(status: int, code: str, retry_after_s: float = 0.0, details: str =
 
 
 def no_answer(address: str, cause: str) -> TransientError:
-    """Returns the error for a request that has got no whole answer.
+    """Returns the error for a request that did not get a complete response.
 
     Args:
-        cause: ``connection lost``, or why none was made: ``connection refused``, ``unknown host`` or ``timed out``.
+        cause: ``connection lost``, or why connecting failed: ``connection refused``, ``unknown host`` or ``timed out``.
     """
-    what = f"no answer from {address}: {cause}"
-    return TransientError(what, "check the endpoint and the network", is_unreachable=cause != "connection lost")
+    problem = f"no answer from {address}: {cause}"
+    return TransientError(problem, "check the endpoint and the network", is_unreachable=cause != "connection lost")
