@@ -132,7 +132,8 @@ class Bucket:
             raise response.error(ElementTree.tostring(document, encoding="unicode"))
         root = next(_ROOTS[method, name] for name in (*(query or ()), "") if (method, name) in _ROOTS)
         if not re.fullmatch(f"({root})(Result|Output|Response)", document.tag):
-            problem = f"the answer is no {'listing' if method == 'GET' else 'confirmation'}, but <{document.tag[:60]}>"
+            expected = "listing" if method == "GET" else "confirmation"
+            problem = f"the response is not a {expected}, but <{document.tag[:60]}>"
             raise OSError(f"{problem}: check the endpoint, and virtual_hosted_style_request")
         return document
 
