@@ -1,9 +1,9 @@
-"""Finds out which encodings can be read line by line: lines must end in the byte 0A, and nothing else may have it.
+"""Determines which encodings can be read line by line: the byte 0A must end every line and occur nowhere else.
 
-mrcore cuts lines before it decodes them, and a split begins anywhere in a file. So it refuses an encoding that writes a
-line end in another way (UTF-16, EBCDIC), has the byte 0A inside characters, escapes line ends (UTF-7, unicode_escape),
-or remembers something from line to line (ISO-2022, HZ). It tests what an encoding does, and has no list of encodings,
-so that the answer is also right for codecs that a program registers.
+mrcore splits lines before it decodes them, and a split can begin anywhere in a file. So it rejects an encoding that
+writes a newline differently (UTF-16, EBCDIC), uses the byte 0A inside characters, escapes newlines (UTF-7,
+unicode_escape), or carries state from line to line (ISO-2022, HZ). It tests the codec's behaviour instead of keeping a
+list, so the answer is also right for codecs that a program registers.
 """
 
 from __future__ import annotations
@@ -23,33 +23,33 @@ if TYPE_CHECKING:
 
 BOM = "\ufeff"
 _READ_BYTES = 1 << 20
-_PLAIN = ("utf-8", "ascii", "iso8859-1", "cp1252")  # these need no trial
-_LETTERS = ((), (10,), (10, 98), (65, 10), (0xA1, 10, 98))  # the bytes that follow each byte in a trial
-_TRIALS = (  # escapes and states of some encodings, around a line end
+_PLAIN = ("utf-8", "ascii", "iso8859-1", "cp1252")  # known to be safe without testing
+_LETTERS = ((), (10,), (10, 98), (65, 10), (0xA1, 10, 98))  # appended to each of the 256 bytes as test input
+_TRIALS = (  # escapes and shift states of various encodings, around a newline
     rb"\n", rb"\x0a", rb"\u000a", rb"\012", b"+AAo-", b"~\n~{", b"~{<:\n<:~}", b"\x1b$B$\"\n$\"\x1b(B", b"=0A",
     b"&#10;", b"\x1b$)C\n\x0e\x30\x21\x0f", b"\x1b(J\\\n\\", b"xn--bcher-kva\nxn--bcher-kva",
 )  # fmt: skip
 
 
 def check_encoding(name: object) -> None:
-    """Refuses a value that names no encoding of text, or an encoding that cannot be read line by line.
+    """Checks that ``name`` is None, or a text encoding that can be read line by line.
 
     Raises:
-        UsageError: the value is refused. The error names it.
+        UsageError: it is neither. The message includes the value.
     """
     if name is None:
         return
     codec = codec_name(name)
     if codec not in _PLAIN and not is_signed(codec) and not _ends_lines_in_0a(codec):
         raise UsageError(
-            f"an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there before they are "
-            "decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte order mark are "
-            "converted as they are read, so write encoding='utf-8' for these"
+            f"cannot use an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there "
+            "before they are decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte "
+            "order mark are converted as they are read, so write encoding='utf-8' for these"
         )
 
 
 def codec_name(name: object) -> str:
-    """Returns Python's own name of an encoding of text, or raises UsageError."""
+    """Returns Python's canonical name for a text encoding, or raises UsageError."""
     try:
         b"\n".decode(name, "ignore")  # type: ignore[arg-type]  # this call is the test of the type
         return codecs.lookup(str(name)).name
@@ -64,7 +64,7 @@ def is_read_by_lines(decoding: str) -> bool:
 
 
 def decoding_of(encoding: str, errors: object) -> str:
-    """Returns ``ENCODING:ERRORS``, which says how to read bytes that are no text; empty if they are an error.
+    """Returns ``ENCODING:ERRORS``, which specifies how to handle undecodable bytes, or empty for ``strict``.
 
     Raises:
         UsageError: ``errors`` is invalid.
@@ -75,11 +75,11 @@ def decoding_of(encoding: str, errors: object) -> str:
 
 
 def decoded_lines(data: bytes, decoding: str) -> bytes:
-    """Returns lines, or a part of one that white space follows, as UTF-8."""
+    """Transcodes to UTF-8 with ``ENCODING:ERRORS``. ``data`` must end at a line boundary or before whitespace."""
     encoding, _, errors = decoding.rpartition(ERRORS)
     if encoding in _PLAIN:
         return data if data.isascii() else data.decode(encoding, errors).encode()
-    # At the end of the bytes, a codec takes all that may be the start of a character for one error, even a line end.
+    # Pad the input: at its end, a codec treats any possibly incomplete character as one error, even a newline in it.
     return (data + b"\n" * 8).decode(encoding, errors)[:-8].encode()
 
 
@@ -96,16 +96,16 @@ def find_undecodable(inputs: Iterable[Input], encoding: str) -> tuple[bytes, int
     buffer = bytearray(_READ_BYTES)
     for source in inputs:
         decoder = codecs.getincrementaldecoder(encoding)()
-        at = 0
+        offset = 0
         with reading(source.path), open_text(source) as read:
             while True:
                 data = bytes(buffer[: read(memoryview(buffer))])
-                held = len(decoder.getstate()[0])  # bytes of a character that the end of the last piece cut
+                partial_bytes = len(decoder.getstate()[0])  # an incomplete character from the previous read
                 try:
                     decoder.decode(data, final=not data)
                 except UnicodeDecodeError as error:
-                    return source.path, at - held + error.start
-                at += len(data)
+                    return source.path, offset - partial_bytes + error.start
+                offset += len(data)
                 if not data:
                     break
     return None
@@ -113,6 +113,7 @@ def find_undecodable(inputs: Iterable[Input], encoding: str) -> tuple[bytes, int
 
 @functools.cache
 def _ends_lines_in_0a(name: str) -> bool:
+    """Whether splitting at the byte 0A before decoding gives the same lines as splitting after, on test inputs."""
     try:
         if "\n".encode(name) != b"\n" or b"\n".decode(name) != "\n":
             return False
@@ -122,12 +123,14 @@ def _ends_lines_in_0a(name: str) -> bool:
 
 
 def _trials() -> Iterator[bytes]:
-    for behind in _LETTERS:
-        yield from (bytes((first, *behind)) for first in range(256))
+    """Yields byte strings that expose encodings in which lines cannot be decoded independently."""
+    for suffix in _LETTERS:
+        yield from (bytes((first, *suffix)) for first in range(256))
     yield from _TRIALS
 
 
 def _decode(data: bytes, name: str) -> list[str] | None:
+    """Decodes the bytes and then splits them into lines. Returns None if decoding fails."""
     try:
         return data.decode(name).split("\n")
     except UnicodeError:
@@ -135,6 +138,7 @@ def _decode(data: bytes, name: str) -> list[str] | None:
 
 
 def _decode_lines(data: bytes, name: str) -> list[str] | None:
+    """Splits the bytes into lines and then decodes each. Returns None if decoding fails."""
     try:
         return [line.decode(name) for line in data.split(b"\n")]
     except UnicodeError:

@@ -1,4 +1,4 @@
-"""The order of a sort of lines, as plain data that travels in task specs.
+"""The sort order for lines, as plain data that can be sent in task specs.
 
 The meanings are those of GNU sort 9.1 with ``LC_ALL=C``. :mod:`mrcore.formats.text.sort_options` builds an order from
 options, and :mod:`mrcore.kernels.shuffle.line_key` applies it.
@@ -74,7 +74,7 @@ class LineOrder(msgspec.Struct, frozen=True, omit_defaults=True):
         return not self.keys or not (self.stable or self.unique)
 
     def describe(self) -> str:
-        """Returns the call that asks for this order, for ``explain()``."""
+        """Returns the ``sort()`` call that selects this order, for ``explain()``."""
         arguments = [repr(str(key)) for key in self.keys]
         if self.separator is not None:
             arguments.append(f"separator={chr(self.separator)!r}")

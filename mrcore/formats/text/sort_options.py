@@ -1,6 +1,6 @@
 """Turns the ordering options of GNU sort into a :class:`LineOrder`, for ``mrcore sort`` and for sorting in Python.
 
-Errors that GNU sort also reports start with its words.
+Errors that GNU sort also reports start with the same wording.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def line_order(
     """Returns the order that the options describe.
 
     Args:
-        keys: the arguments of ``-k``. A key with no letter of its own inherits all of ``letters``; any other, none.
+        keys: the arguments of ``-k``. A key inherits ``letters`` only if it has no option letters of its own.
         letters: the global options among ``bdfghiMnrV``.
         separator: the argument of ``-t``.
         record_size: the size in bytes of fixed-size records, or 0 for lines.
@@ -95,7 +95,7 @@ def separator_byte(text: str | bytes) -> int:
 
 
 def _parse_key(text: str) -> tuple[SortKey, str, str]:
-    """Returns the positions of a key, and the letters after its start and after its end."""
+    """Parses a ``-k`` argument into a key, and the option letters after its start and after its end position."""
     start_field, start_char, start_letters, rest = _parse_position(text, text, is_start=True)
     end_field = 0
     end_char = 0
@@ -108,6 +108,7 @@ def _parse_key(text: str) -> tuple[SortKey, str, str]:
 
 
 def _parse_position(text: str, rest: str, *, is_start: bool) -> tuple[int, int, str, str]:
+    """Parses ``FIELD[.CHAR][LETTERS]`` from ``rest``, and returns these three parts and the remaining text."""
     field, rest = _parse_count(rest, "at field start" if is_start else "after ','")
     if not field:
         raise _invalid_key("field number is zero", text)
@@ -119,10 +120,11 @@ def _parse_position(text: str, rest: str, *, is_start: bool) -> tuple[int, int, 
 
 
 def _parse_count(text: str, where: str) -> tuple[int, str]:
-    found = re.match(r"\s*\+?0*(\d+)", text, re.ASCII)
-    if not found:
+    """Parses a leading number, clamped to int64, and returns it with the remaining text."""
+    match = re.match(r"\s*\+?0*(\d+)", text, re.ASCII)
+    if not match:
         raise UsageError(f"invalid number {where}: invalid count at start of {text!r}: {_KEY_FORM}")
-    return min(int(found[1][:20]), _COUNT_MAX), text[found.end() :]
+    return min(int(match[1][:20]), _COUNT_MAX), text[match.end() :]
 
 
 def _invalid_key(reason: str, text: str) -> UsageError:
@@ -130,27 +132,31 @@ def _invalid_key(reason: str, text: str) -> UsageError:
 
 
 def _parse_record_key(text: str, record_size: int) -> tuple[SortKey, str, str]:
-    found = re.fullmatch(rf"(\d{{1,19}}):(\d{{1,19}})([{_ALL_LETTERS}]*)", text, re.ASCII)
-    if not found or not int(found[2]):
+    """Parses ``OFFSET:LENGTH[LETTERS]`` into a key over a byte range, its start letters and empty end letters."""
+    match = re.fullmatch(rf"(\d{{1,19}}):(\d{{1,19}})([{_ALL_LETTERS}]*)", text, re.ASCII)
+    if not match or not int(match[2]):
         raise UsageError(f"invalid record key {text!r}: write OFFSET:LENGTH in bytes, such as 0:10")
-    offset = int(found[1])
-    end = int(found[1]) + int(found[2])
+    offset = int(match[1])
+    end = int(match[1]) + int(match[2])
     if end > record_size:
         raise UsageError(
             f"record key {text!r} ends at byte {end}, but a record has {record_size}: "
             "write OFFSET:LENGTH, with offsets from 0"
         )
-    return SortKey(1, offset + 1, 1, end), found[3], ""
+    return SortKey(1, offset + 1, 1, end), match[3], ""
 
 
 def _with_letters(key: SortKey, start: str, end: str) -> SortKey:
-    """Only ``b`` depends on the position that it follows."""
+    """Returns the key with the option letters of its start and end positions applied.
+
+    Only ``b`` depends on which position it follows. Raises ``UsageError`` for incompatible or unsupported letters.
+    """
     letters = set(start + end)
     if "d" in letters:
         letters.discard("i")
     if len(letters & set("ghMn")) + bool(letters & set("diRV")) > 1:
-        named = "".join(letter for letter in _ALL_LETTERS if letter in letters - set("br"))
-        raise UsageError(f"options '-{named}' are incompatible: give each key one ordering")
+        conflicting = "".join(letter for letter in _ALL_LETTERS if letter in letters - set("br"))
+        raise UsageError(f"options '-{conflicting}' are incompatible: give each key one ordering")
     if "R" in letters:
         raise UsageError("random order (-R) is not supported: use shuf")
     return replace(

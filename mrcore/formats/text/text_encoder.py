@@ -1,4 +1,7 @@
-"""Applies :class:`mrcore.formats.text.text_options.TextOptions` to the text of a file, and undoes its compression."""
+"""Applies formula escaping and compression to output text, and decompresses such files for reading.
+
+The options are a :class:`mrcore.formats.text.text_options.TextOptions`.
+"""
 
 from __future__ import annotations
 
@@ -15,10 +18,10 @@ _PIECE_BYTES = 1 << 20
 
 
 class TextEncoder:
-    """Makes the bytes of one file of its lines, which arrive in pieces of any size."""
+    """Escapes and compresses the lines of one output file, which arrive in pieces of any size."""
 
     def __init__(self, options: TextOptions) -> None:
-        from mrcore.formats.codecs.compression import Compressor  # all jobs load this module, and few need these
+        from mrcore.formats.codecs.compression import Compressor  # lazy: all jobs load this module, few need these
 
         self._escaper = None
         if options.formulas:
@@ -29,20 +32,20 @@ class TextEncoder:
         self._is_empty = True
 
     def feed(self, text: bytes | memoryview) -> Iterator[bytes]:
-        """Yields the bytes that are ready."""
+        """Consumes a piece of text, and yields the encoded bytes that are ready to be written."""
         text = text if self._escaper is None else self._escaper.feed(text)
         self._is_empty &= not text
         yield from (bytes(text),) if self._compressor is None else self._compressor.feed(text)
 
     def finish(self, *, is_last: bool = True) -> Iterator[bytes]:
-        """Yields the remaining bytes, and the end of the file unless another range of it follows."""
+        """Yields the buffered bytes, followed by the file's trailer if this is the last range of the file."""
         if self._compressor is not None:
             yield from self._compressor.flush()
             if is_last:
                 yield self._compressor.trailer(is_empty=self._is_empty)
 
     def encode(self, pieces: Iterable[bytes]) -> Iterator[bytes]:
-        """Yields a whole file."""
+        """Yields the encoded bytes of a complete file with this text."""
         for piece in pieces:
             yield from self.feed(piece)
         yield from self.finish()
@@ -50,7 +53,7 @@ class TextEncoder:
 
 @contextlib.contextmanager
 def plain_copy(path: bytes, compression: str) -> Iterator[bytes]:
-    """Yields the path of a temporary file with the text of a compressed one.
+    """Decompresses a file into a temporary file, and yields the path of that copy.
 
     Raises:
         InputError: the file cannot be read, or is damaged.

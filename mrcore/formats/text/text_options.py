@@ -1,4 +1,4 @@
-"""What happens to the text of a result on its way into a file. Plans and the specs of tasks carry it."""
+"""The options for post-processing output text before it is written. Used in plans and task specs."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ import msgspec
 
 
 class TextOptions(msgspec.Struct, frozen=True, array_like=True):
-    """Steps behind the format of the lines, in this order.
+    """The steps that are applied, in this order, after the lines have been formatted.
 
     Attributes:
-        formulas: the format of the lines, ``csv``, ``tabs`` or ``tsv``, if cells that a spreadsheet would take for
-            formulas are escaped (:mod:`mrcore.formats.csv.formulas`); empty: they are not.
-        compression: a key of :data:`mrcore.formats.codecs.compression.ENDINGS`; empty: none.
+        formulas: the format of the lines (``csv``, ``tabs`` or ``tsv``) to escape spreadsheet formulas in them
+            (:mod:`mrcore.formats.csv.formulas`), or empty for no escaping.
+        compression: a key of :data:`mrcore.formats.codecs.compression.ENDINGS`, or empty for no compression.
     """
 
     formulas: str = ""

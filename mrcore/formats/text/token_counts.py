@@ -1,4 +1,4 @@
-"""Counts the tokens of language models with the library ``tokenizers``, which is an extra."""
+"""Counts language model tokens with the optional library ``tokenizers``."""
 
 from __future__ import annotations
 
@@ -25,28 +25,30 @@ def _tokenizer_class() -> Any:
     return tokenizers.Tokenizer
 
 
-def tokenizer_name(given: object) -> str:
-    """Returns the absolute path of a ``tokenizer.json``, given it or its folder; else the name of a model."""
-    if not isinstance(given, str | os.PathLike) or not (name := os.fsdecode(given)):
-        raise UsageError(f"a tokenizer is a tokenizer.json or a name such as 'openai-community/gpt2', got {given!r}")
+def tokenizer_name(tokenizer: object) -> str:
+    """Resolves a tokenizer file or directory to the absolute path of its JSON. Returns a model name unchanged."""
+    if not isinstance(tokenizer, str | os.PathLike) or not (name := os.fsdecode(tokenizer)):
+        raise UsageError(
+            f"a tokenizer is a tokenizer.json or a name such as 'openai-community/gpt2', got {tokenizer!r}"
+        )
     name = os.path.join(name, "tokenizer.json") if os.path.isdir(name) else name
     return os.path.abspath(name) if os.path.exists(name) or name.endswith(".json") else name
 
 
 def definition_of(name: str) -> bytes:
-    """Returns the JSON of a tokenizer. A model's is downloaded from the Hugging Face Hub, or taken from its cache."""
-    kind = _tokenizer_class()
+    """Returns a tokenizer's JSON definition, from a file or, for a model name, the Hugging Face Hub or its cache."""
+    tokenizer_class = _tokenizer_class()
     try:
-        tokenizer = kind.from_file(name) if os.path.isabs(name) else kind.from_pretrained(name)
+        tokenizer = tokenizer_class.from_file(name) if os.path.isabs(name) else tokenizer_class.from_pretrained(name)
         return str(tokenizer.to_str()).encode()
-    except Exception as error:  # the library and its HTTP client have no common class
-        why = str(error).strip().partition("\n")[0]
-        how = "name a tokenizer.json, or a model such as openai-community/gpt2"
-        raise InputError(f"cannot load the tokenizer: {shown(name)}: {shown(why)}: {how}") from error
+    except Exception as error:  # the library and its HTTP client have no common exception class
+        reason = str(error).strip().partition("\n")[0]
+        remedy = "name a tokenizer.json, or a model such as openai-community/gpt2"
+        raise InputError(f"cannot load the tokenizer: {shown(name)}: {shown(reason)}: {remedy}") from error
 
 
 def compiled_tokenizer(definition: bytes) -> Any:
-    """Returns the library's object that encodes texts."""
+    """Compiles a JSON definition into a tokenizer that can encode text. Raises ``InputError`` if it is invalid."""
     try:
         return _tokenizer_class().from_str(definition.decode()).compile()
     except ValueError as error:
@@ -55,21 +57,21 @@ def compiled_tokenizer(definition: bytes) -> Any:
 
 @functools.lru_cache(maxsize=1)
 def counter_of(definition: bytes) -> Callable[[str], int]:
-    """Returns what counts the tokens of a text, without truncation, padding or added special tokens."""
+    """Returns a function that counts the tokens in a text, without truncation, padding or added special tokens."""
     encode = compiled_tokenizer(definition).encode
     return lambda text: len(encode(text, add_special_tokens=False, padding=None, truncation=None))
 
 
 @functools.lru_cache(maxsize=4)
 def named_counter(name: str, digest: str) -> Callable[[str], int]:
-    """Returns the counter of a tokenizer, which must have this :func:`digest_of` on every machine."""
+    """Loads a tokenizer and returns its token counter, after checking that it has the same digest on this machine."""
     if digest_of(definition := definition_of(name)) != digest:
         raise InputError(f"the tokenizer has changed since tokens() was called: {shown(name)}: call it again")
     return counter_of(definition)
 
 
 def digest_of(definition: bytes) -> str:
-    """Returns what identifies a tokenizer."""
+    """Returns a hash of a tokenizer's JSON definition that ignores formatting and key order."""
     import msgspec
     from xxhash import xxh3_64_hexdigest
 

@@ -23,10 +23,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 CONFIG = "tokenizer_config.json"
-DOCUMENT_BYTES = 64 * MIB  # of a tokenizer's memory that is left for the document that it encodes
+DOCUMENT_BYTES = 64 * MIB  # the part of a tokenizer's memory that is reserved for the document being encoded
+# Estimates of memory use: per vocabulary entry, and per byte of text, each of which may become a token.
 _BYTES_PER_ENTRY = 1700
-_BYTES_PER_BYTE = 20  # of a text, which may have a token for each
-_BYTES_PER_WORD_BYTE = 48  # more for its longest word, which a model may have to segment as a whole
+_BYTES_PER_BYTE = 20
+_BYTES_PER_WORD_BYTE = 48  # extra, per byte of the longest word, which a model may have to segment as a whole
 _LONG_WORD = re.compile(rb"(?:^| )([^ ]{4096,})")
 _BYTE_TOKEN = re.compile(r"<0x[0-9A-F]{2}>")  # stands for a byte of ordinary text, even if it is flagged as special
 _Id = Annotated[int, msgspec.Meta(ge=0, lt=1 << 31)]
@@ -34,11 +35,11 @@ _UNSPELLABLE = "\uffff\ufffe"  # noncharacters
 
 
 class Vocabulary(NamedTuple):
-    """What the driver knows of a tokenizer.
+    """The driver's description of a tokenizer.
 
     Attributes:
-        definition: its JSON.
-        ids: by token, with the added tokens.
+        definition: the tokenizer's JSON.
+        ids: the id of each token, including the added tokens.
     """
 
     definition: bytes
@@ -52,7 +53,7 @@ class Vocabulary(NamedTuple):
 
     @property
     def memory(self) -> int:
-        """The bytes that a process takes to load it, as measured with BPE and Unigram models, and to use it."""
+        """The bytes of memory needed to load and use the tokenizer, as measured with BPE and Unigram models."""
         return DOCUMENT_BYTES + _BYTES_PER_ENTRY * len(self.ids)
 
 
@@ -69,24 +70,26 @@ def vocabulary_of(name: str) -> Vocabulary:
 
 @functools.lru_cache(maxsize=1)  # a job needs it when it is planned, and when it runs
 def _vocabulary(name: str, state: object) -> Vocabulary:
+    """Loads a tokenizer and validates its ids. ``state`` only invalidates the cache when the file changes."""
     definition = definition_of(name)
     try:  # the library checks the ids only when a worker compiles the tokenizer
         ids = msgspec.convert(_ids_in(msgspec.json.decode(definition)), dict[str, _Id])
     except (AttributeError, KeyError, TypeError, ValueError, msgspec.ValidationError) as error:
-        what = f"cannot use the tokenizer: {shown(name)}: its vocabulary is damaged ({shown(str(error))})"
-        raise InputError(f"{what}: download it again, or name another") from error
+        problem = f"cannot use the tokenizer: {shown(name)}: its vocabulary is damaged ({shown(str(error))})"
+        raise InputError(f"{problem}: download it again, or name another") from error
     return Vocabulary(definition, digest_of(definition), ids)
 
 
 def _ids_in(parsed: dict[str, Any]) -> dict[str, int]:
+    """Returns the id of each token in a parsed ``tokenizer.json``, including the added tokens."""
     vocabulary = parsed["model"]["vocab"]
-    if isinstance(vocabulary, list):  # of a Unigram model: tokens with their scores
+    if isinstance(vocabulary, list):  # a Unigram model lists (token, score) pairs
         vocabulary = {token: number for number, (token, _) in enumerate(vocabulary)}
     return {**vocabulary, **{token["content"]: token["id"] for token in parsed.get("added_tokens") or ()}}
 
 
 def configured_token(name: str, key: str) -> str | None:
-    """Returns a token such as ``eos_token`` from the configuration beside a tokenizer; None if that has none.
+    """Returns a token such as ``eos_token`` from a tokenizer's ``tokenizer_config.json``, or None if it is not set.
 
     Raises:
         InputError: the configuration cannot be read.
@@ -100,7 +103,7 @@ def configured_token(name: str, key: str) -> str | None:
         return None
     try:
         with open(path, "rb") as file:
-            import json  # transformers writes Infinity
+            import json  # accepts the Infinity that transformers writes
 
             token = json.load(file).get(key)
     except (OSError, ValueError, AttributeError) as error:
@@ -115,7 +118,7 @@ def may_exceed(characters: int, available: int) -> bool:
 
 
 def excess_memory(text: str, available: int) -> int:
-    """Returns about how many bytes it takes to encode a text, if that is more than are available; else 0."""
+    """Returns the estimated bytes needed to tokenize a text if they exceed ``available``, otherwise 0."""
     if not may_exceed(len(text), available):
         return 0
     encoded = text.encode()
@@ -126,7 +129,7 @@ def excess_memory(text: str, available: int) -> int:
 
 @functools.lru_cache(maxsize=1)
 def id_counter_of(definition: bytes) -> Callable[[str], int]:
-    """Returns what counts the ids that :class:`TokenEncoder` makes of a text."""
+    """Returns a function that counts the ids that :class:`TokenEncoder` produces for a text."""
     encode = TokenEncoder(definition, 4).encode
     return lambda text: len(encode(text)) // 4
 
@@ -150,7 +153,7 @@ class TokenEncoder:
         self._pack = TokenPacker(width, self._entries, self._special.values()).pack
 
     def encode(self, text: str) -> bytes:
-        """Returns the ids of a text."""
+        """Returns the packed token ids of a text. Text that spells a special token is encoded as ordinary text."""
         encoding = self._encode(
             text, add_special_tokens=False, padding=None, truncation=None, encode_special_tokens=True
         )
@@ -164,9 +167,9 @@ class TokenEncoder:
 
     @functools.cached_property
     def _without_special_tokens(self) -> Any:
-        """The tokenizer for texts in which the model itself finds a special token, as T5's finds ``</s>``.
+        """A fallback tokenizer for texts in which the model itself finds a special token, as T5 finds ``</s>``.
 
-        Special tokens keep their ids, but get names that no text has.
+        Special tokens keep their ids, but are renamed to strings that do not occur in text.
         """
         parsed = msgspec.json.decode(self._definition)
         renamed = {token: f"{_UNSPELLABLE}{number}" for token, number in self._special.items()}
