@@ -1,15 +1,16 @@
-"""Pickles by value, with cloudpickle's pickler and with code of its own for what must be reliable.
+"""Pickles classes and functions by value, with cloudpickle and custom reducers where cloudpickle is unreliable.
 
-This module is used when a pickle by name is not possible; importing it loads cloudpickle. What cloudpickle writes for
-the following differs between its releases, is wrong, or is missing, so this module writes it:
+This module is used when pickling by name is impossible. Importing it loads cloudpickle. It has its own reducers for the
+following, which cloudpickle handles incorrectly, not at all, or differently between releases:
 
-- code objects: release 3.1.3 leaves out the file's name, so tracebacks show no source.
-- functions defined inside those of JOB.py: their globals must be its module, which each worker has, and not a copy.
-- enums: aliases of members, names for several bits, and what a member's ``__init__`` set.
-- functions under ``functools.lru_cache`` and ``singledispatch``, and ``functools.cached_property``: each is made anew,
-  with an empty cache.
-- annotations, which are lazy from Python 3.14 on: cloudpickle fails at an undefined name, and drops those of classes.
-- open files: they are refused, because cloudpickle would send their content.
+- Code objects: release 3.1.3 omits the file name, so tracebacks show no source.
+- Functions nested in the functions of JOB.py: their globals must be that module, which every worker has, not a copy.
+- Enums: aliases of members, names for several bits, and attributes set by a member's ``__init__``.
+- ``functools.lru_cache``, ``singledispatch`` and ``cached_property``: each is recreated with an empty cache.
+- Annotations, which are lazy since Python 3.14: cloudpickle fails on an undefined name, and drops class annotations.
+- Open files: they are rejected, because cloudpickle would send their contents.
+
+The functions named ``*_parts`` return reduce tuples, as ``__reduce__`` does.
 """
 
 from __future__ import annotations
@@ -49,25 +50,26 @@ if TYPE_CHECKING:
 
     from typing_extensions import Buffer
 
+# The maximum pickled size of one class in dump_script_classes().
 SPARE_CLASS_BYTES_MAX = 256 << 10
-SPARE_BYTES_MAX = 1 << 20  # of all classes, which each worker gets in its first message
+SPARE_BYTES_MAX = 1 << 20  # the limit for all these classes, which each worker receives in its first message
 
-# Every function that singledispatch makes has this code.
+# All functions that singledispatch creates share this code object.
 _DISPATCH_CODE = getattr(functools.singledispatch(len), "__code__")  # noqa: B009
 DEFINITION_TYPES = (type, types.FunctionType, functools._lru_cache_wrapper)
 _SENTINELS = {name: getattr(dataclasses, name) for name in ("MISSING", "KW_ONLY")}
 _LAZY_ANNOTATIONS = sys.version_info >= (3, 14)
-# Python 3.15
+# These two exist since Python 3.15.
 _LAZY_IMPORT = getattr(types, "LazyImportType", None)
 _SENTINEL = getattr(builtins, "sentinel", None)
 
 
 def dump_by_value(value: object, sent: dict[str, Any] | None = None) -> bytes:
-    """Returns the pickle of a value, with the code of what other processes cannot import. Raises what pickling raises.
+    """Pickles a value, including the code of anything that other processes cannot import. Pickling errors propagate.
 
     Args:
-        value: anything.
-        sent: the classes and functions of ``__main__`` that the value uses are added, by their qualified names.
+        value: any object.
+        sent: receives the classes and functions of ``__main__`` that the value uses, by qualified name.
     """
     out = io.BytesIO()
     ValuePickler(out, sent).dump(value)
@@ -75,9 +77,9 @@ def dump_by_value(value: object, sent: dict[str, Any] | None = None) -> bytes:
 
 
 def dump_with_names(value: object, sent: dict[str, Any]) -> bytes:
-    """Returns the pickle of a value, with classes and functions of ``__main__`` by name, and adds these to ``sent``.
+    """Pickles a value, referring to the classes and functions of ``__main__`` by name, and adds them to ``sent``.
 
-    Raises what pickling raises, also for a class or function that has no name.
+    Pickling errors propagate. A class or function that cannot be looked up by name raises PicklingError.
     """
     out = io.BytesIO()
     _NamePickler(out, sent).dump(value)
@@ -85,25 +87,28 @@ def dump_with_names(value: object, sent: dict[str, Any]) -> bytes:
 
 
 def dump_state(value: object, code: LocalDefinitions) -> bytes:
-    """Returns a pickle that refers to the definitions of the running code, and has all others by value."""
+    """Pickles a state, with references to the running code's classes and functions, and all others by value."""
     out = io.BytesIO()
     _StatePickler(out, code).dump(value)
     return out.getvalue()
 
 
 def dump_script_classes() -> dict[str, bytes]:
-    """Returns a pickle of each small class of ``__main__``: a state may hold one that no function names any more."""
+    """Returns a pickle of each small class of ``__main__``, by name.
+
+    A saved state may hold an instance of a class that no function refers to any more.
+    """
     pickles: dict[str, bytes] = {}
     for name, value in list(vars(sys.modules["__main__"]).items()):
         if isinstance(value, type) and sum(map(len, pickles.values())) < SPARE_BYTES_MAX:
-            with contextlib.suppress(Exception):  # it runs the user's code, and most classes are never needed
+            with contextlib.suppress(Exception):  # pickling runs user code, and most classes are never needed
                 ValuePickler(out := LimitedFile(SPARE_CLASS_BYTES_MAX)).dump(value)
                 pickles[name] = out.getvalue()
     return pickles
 
 
 class LimitedFile(io.BytesIO):
-    """Stops a pickler whose output grows too large."""
+    """An in-memory file that aborts a pickler once its output exceeds ``bytes_max``."""
 
     def __init__(self, bytes_max: int) -> None:
         super().__init__()
@@ -117,6 +122,8 @@ class LimitedFile(io.BytesIO):
 
 
 class _NamePickler(pickle.Pickler):
+    """Pickles classes and functions by name only, and records those of ``__main__`` in ``sent``."""
+
     def __init__(self, out: io.BytesIO, sent: dict[str, Any]) -> None:
         super().__init__(out, 5)
         self._sent = sent
@@ -126,12 +133,18 @@ class _NamePickler(pickle.Pickler):
             if is_of_main(value):
                 self._sent[value.__qualname__] = value
             elif not is_importable(value):
-                raise pickle.PicklingError(f"it has no name: {value!r}")
+                raise pickle.PicklingError(
+                    f"cannot pickle {value!r} by name: it has no name under which it can be imported"
+                )
         return NotImplemented
 
 
 class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no types
-    """Pickles by value what other processes cannot import; ``sent`` is that of :func:`dump_by_value`."""
+    """Pickles by value anything that other processes cannot import.
+
+    Args:
+        sent: receives the classes and functions of ``__main__`` that are pickled, by qualified name.
+    """
 
     def __init__(self, out: Any, sent: dict[str, Any] | None = None) -> None:
         super().__init__(out, 5)
@@ -139,6 +152,7 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
         self._jobs = job_modules()
 
     def reducer_override(self, value: Any) -> Any:
+        """Returns the reduce value for the types that need special handling, and otherwise defers to cloudpickle."""
         kind = type(value)
         if kind is types.CodeType:
             return _code_parts(value)
@@ -164,7 +178,7 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
         return super().reducer_override(value)
 
     def _named_parts(self, value: Any) -> Any:
-        """Returns how a class or function is pickled: by name if another process can import it, else by value."""
+        """Returns the reduce tuple that pickles a class or function by value, or NotImplemented if it is importable."""
         if is_importable(value):
             return NotImplemented
         if isinstance(value, type):
@@ -173,30 +187,31 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
             parts = _cached_parts(value)
         elif value.__code__ is _DISPATCH_CODE:
             parts = _dispatch_parts(value)
-        elif jobs := [module.__name__ for module in self._jobs if vars(module) is value.__globals__]:
-            parts = _function_parts(value, jobs[0])
+        elif job_names := [module.__name__ for module in self._jobs if vars(module) is value.__globals__]:
+            parts = _function_parts(value, job_names[0])
         else:
             parts = super().reducer_override(_with_evaluated_annotations(value) if _LAZY_ANNOTATIONS else value)
         if not isinstance(parts, tuple) or len(parts) != 6:
-            return parts  # one of Python's own types that have no name
+            return parts  # a built-in type that has no importable name
         name = value.__qualname__ if is_of_main(value) else ""
         if name:
             self._sent[name] = value
-        make, arguments, state, _, _, fill = parts
+        # Wrap the constructor and the state setter, so that user_main can register the definition when it is loaded.
+        constructor, arguments, state, _, _, state_setter = parts
         if not isinstance(value, type):
-            return make, arguments, (name, fill, state), None, None, fill_function
+            return constructor, arguments, (name, state_setter, state), None, None, fill_function
         if "__slots__" in vars(value) and not isinstance(value, enum.EnumType):
-            make = _make_slotted
+            constructor = _make_slotted
             arguments = _slotted(value)
         if _LAZY_ANNOTATIONS and (annotations := annotations_of(value)):
-            state = (fill, state, annotations)
-            fill = _fill_annotated_class
+            state = (state_setter, state, annotations)
+            state_setter = _fill_annotated_class
         owner = found("__main__", name.partition(".")[0]) if name else None
-        definition = (token_of(value), make, arguments, value.__qualname__)
-        return define_class, definition, (name, fill, state, owner), None, None, fill_class
+        definition = (token_of(value), constructor, arguments, value.__qualname__)
+        return define_class, definition, (name, state_setter, state, owner), None, None, fill_class
 
     def function_parts(self, function: Any) -> Any:
-        """Returns how a function is pickled with a copy of its globals, even if it can be imported."""
+        """Returns the reduce tuple that pickles a function with a copy of its globals, even if it is importable."""
         if type(function) is not types.FunctionType:
             return _cached_parts(function)
         if function.__code__ is _DISPATCH_CODE:
@@ -205,17 +220,20 @@ class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]  # it has no type
 
 
 class _StatePickler(ValuePickler):
+    """Pickles saved state so that it uses the running code's classes and functions when it is loaded."""
+
     def __init__(self, out: io.BytesIO, code: LocalDefinitions) -> None:
         super().__init__(out)
         self._code = code
 
     def _named_parts(self, value: Any) -> Any:
+        """Returns the reduce value for a class or function: a reference by name if possible, otherwise a copy."""
         name = (value.__module__, value.__qualname__)
         if is_importable(value) or is_of_main(value):
             return NotImplemented
         if RUNNING.copies and RUNNING.copies.get(name) is value:
             return named_definition, name
-        # After an edit, a lambda's name may be that of quite another one.
+        # Lambdas are always copied, because after an edit their name may refer to a different lambda.
         if value.__name__ == "<lambda>" or self._code.find(*name) is not value:
             return super()._named_parts(value)
         if value not in self._code.pickles:
@@ -224,7 +242,7 @@ class _StatePickler(ValuePickler):
 
 
 def is_importable(value: Any) -> bool:
-    """Whether other processes can import a class or function by its name, as this one can."""
+    """Returns whether other processes can import a class or function by its module and qualified name."""
     module = getattr(value, "__module__", None)
     if not isinstance(module, str) or module == "__main__" or module in cloudpickle.list_registry_pickle_by_value():
         return False
@@ -235,18 +253,22 @@ def is_importable(value: Any) -> bool:
 
 
 def _code_parts(code: types.CodeType) -> Any:
-    """Pickles all of a code object, in Python's own format, which only the same release of Python reads."""
+    """Returns the reduce tuple for a complete code object. It uses marshal, so it needs the same Python release."""
     try:
         return marshal.loads, (marshal.dumps(code),)
-    except ValueError:  # it has a constant that no compiler makes
+    except ValueError:  # the code has a constant that the compiler never produces
         return NotImplemented
 
 
 def _cell_parts(cell: types.CellType) -> Any:
-    """Pickles a cell in two steps, because it may hold the function that it belongs to, and may belong to several."""
+    """Returns the reduce tuple for a closure cell, which is first created empty and then filled.
+
+    Two steps are needed because a cell may contain its own function, and may be shared by several functions.
+    """
     try:
-        return _make_cell, (), (cell.cell_contents,), None, None, _fill_cell  # a state of None would be ignored
-    except ValueError:  # it is empty
+        # Wrapped in a tuple, because pickle ignores a state of None.
+        return _make_cell, (), (cell.cell_contents,), None, None, _fill_cell
+    except ValueError:  # the cell is empty
         return _make_cell, ()
 
 
@@ -259,12 +281,13 @@ def _fill_cell(cell: types.CellType, content: tuple[object]) -> None:
 
 
 def _function_parts(function: types.FunctionType, module: str) -> Any:
-    made = function.__code__, module, function.__name__, function.__closure__
-    return _make_function, made, function_state(function), None, None, fill_function_state
+    """Returns the reduce tuple for a function that takes its globals from ``module`` when it is loaded."""
+    arguments = function.__code__, module, function.__name__, function.__closure__
+    return _make_function, arguments, function_state(function), None, None, fill_function_state
 
 
 def function_state(function: types.FunctionType) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Returns what a function has besides its code, globals and closure."""
+    """Returns a function's ``__dict__``, and its special attributes other than its code, globals and closure."""
     names = ("__defaults__", "__kwdefaults__", "__qualname__", "__doc__", "__module__")
     return vars(function), {name: getattr(function, name) for name in names} | {
         "__annotations__": annotations_of(function)
@@ -279,8 +302,9 @@ def _with_evaluated_annotations(function: types.FunctionType) -> types.FunctionT
 
 
 def _fill_annotated_class(kind: type, state: tuple[Callable[[type, Any], None], Any, dict[str, Any]]) -> None:
-    fill, inside, annotations = state
-    fill(kind, inside)
+    """Restores an unpickled class's attributes with the original state setter, and then its annotations."""
+    state_setter, class_state, annotations = state
+    state_setter(kind, class_state)
     kind.__annotations__ = annotations
 
 
@@ -289,23 +313,25 @@ def _itself(value: object) -> object:
 
 
 def _make_function(code: types.CodeType, module: str, name: str, cells: Any) -> types.FunctionType:
+    """Recreates a pickled function, with the namespace of the loaded ``module`` as its globals."""
     namespace = vars(sys.modules[module])
-    if RUNNING.copies:  # a lambda in a state must use the same classes as the code that replays
+    if RUNNING.copies:  # during a replay, a lambda in a saved state must use the same class copies as the replayed code
         namespace = namespace | {key[1]: copy for key, copy in RUNNING.copies.items() if key[0] == module}
     return types.FunctionType(code, namespace, name, None, cells)
 
 
 def fill_function_state(function: types.FunctionType, state: tuple[dict[str, Any], dict[str, Any]]) -> None:
-    """Sets what :func:`function_state` has returned."""
+    """Restores the attributes that :func:`function_state` returned."""
     vars(function).update(state[0])
     for name, value in state[1].items():
         setattr(function, name, value)
 
 
 def _cached_parts(wrapper: Any) -> Any:
+    """Returns the reduce tuple that recreates an ``lru_cache`` wrapper with an empty cache."""
     parameters = wrapper.cache_parameters()
-    made = wrapper.__wrapped__, parameters["maxsize"], parameters["typed"]
-    return _make_cached, made, _attributes(wrapper), None, None, None
+    arguments = wrapper.__wrapped__, parameters["maxsize"], parameters["typed"]
+    return _make_cached, arguments, _attributes(wrapper), None, None, None
 
 
 def _make_cached(function: Callable[..., Any], maxsize: int | None, typed: bool) -> Any:
@@ -313,37 +339,40 @@ def _make_cached(function: Callable[..., Any], maxsize: int | None, typed: bool)
 
 
 def _make_cached_property(function: Callable[[Any], Any], name: str | None) -> Any:
-    made = functools.cached_property(function)
-    made.attrname = name
-    return made
+    descriptor = functools.cached_property(function)
+    descriptor.attrname = name
+    return descriptor
 
 
 def _dispatch_parts(function: Any) -> Any:
-    kinds = dict(function.registry)
-    return _make_dispatch, (kinds.pop(object),), kinds, None, None, _fill_dispatch
+    """Returns the reduce tuple that recreates a ``singledispatch`` function and its registered implementations."""
+    registry = dict(function.registry)
+    return _make_dispatch, (registry.pop(object),), registry, None, None, _fill_dispatch
 
 
 def _make_dispatch(function: Callable[..., Any]) -> Any:
     return functools.singledispatch(function)
 
 
-def _fill_dispatch(function: Any, kinds: dict[type, Callable[..., Any]]) -> None:
-    for kind, implementation in kinds.items():
+def _fill_dispatch(function: Any, registry: dict[type, Callable[..., Any]]) -> None:
+    for kind, implementation in registry.items():
         function.register(kind, implementation)
 
 
 def _attributes(wrapper: Any) -> dict[str, Any]:
-    made_anew = ("__annotate__", "__wrapped__", "cache_parameters")
-    return {name: value for name, value in vars(wrapper).items() if name not in made_anew}
+    """Returns the attributes of an ``lru_cache`` wrapper, except those that wrapping sets again."""
+    recreated_names = ("__annotate__", "__wrapped__", "cache_parameters")
+    return {name: value for name, value in vars(wrapper).items() if name not in recreated_names}
 
 
 def class_parts(kind: type) -> Any:
-    """Returns how a class is pickled so that each load makes a new one, even if it can be imported."""
-    made_anew = ("__annotate_func__", "__classdictcell__", "_abc_impl")
+    """Returns the reduce tuple that creates a new copy of a class on every load, even if it is importable."""
+    recreated_names = ("__annotate_func__", "__classdictcell__", "_abc_impl")
     attributes = {
         name: value
         for name, value in vars(kind).items()
-        if name not in made_anew and not isinstance(value, types.MemberDescriptorType | types.GetSetDescriptorType)
+        if name not in recreated_names
+        and not isinstance(value, types.MemberDescriptorType | types.GetSetDescriptorType)
     }
     attributes["__qualname__"] = kind.__qualname__
     return _make_slotted, _slotted(kind), attributes, None, None, _set_attributes
@@ -355,21 +384,26 @@ def _set_attributes(kind: type, attributes: dict[str, Any]) -> None:
 
 
 def _slotted(kind: type) -> tuple[Any, ...]:
-    """Returns the arguments of :func:`_make_slotted`; cloudpickle would give the class a ``__dict__`` and no slots."""
+    """Returns the arguments with which :func:`_make_slotted` recreates a class with its ``__slots__``.
+
+    cloudpickle would give the class a ``__dict__`` instead of slots.
+    """
     names = ("__module__", "__orig_bases__", "__qualname__", "__slots__")
     return type(kind), kind.__name__, kind.__bases__, {name: vars(kind)[name] for name in names if name in vars(kind)}
 
 
-def _make_slotted(metaclass: Any, name: str, bases: tuple[Any, ...], inside: dict[str, Any]) -> type:
-    return types.new_class(name, bases, {"metaclass": metaclass}, lambda namespace: namespace.update(inside))
+def _make_slotted(metaclass: Any, name: str, bases: tuple[Any, ...], attributes: dict[str, Any]) -> type:
+    """Creates a class with the attributes that must be present at creation, such as ``__slots__``."""
+    return types.new_class(name, bases, {"metaclass": metaclass}, lambda namespace: namespace.update(attributes))
 
 
 def _member_parts(member: enum.Enum) -> Any:
+    """Returns the reduce tuple for an enum member: by name if it has one, otherwise by value."""
     name = member._name_
     if name is not None and type(member).__members__.get(name) is member:
         return getattr, (type(member), name)
     if isinstance(member, enum.Flag):
-        intern_flag(member)  # so that it is this object when it comes back
+        intern_flag(member)  # so that unpickling it in this process returns the same object
     return type(member), (member._value_,)
 
 
@@ -377,7 +411,7 @@ def _member_parts(member: enum.Enum) -> Any:
 
 
 def _file_parts(file: io.IOBase) -> Any:
-    """Pickles in-memory files, and the three standard streams by name; refuses files that the system has open."""
+    """Returns the reduce value for a standard stream or an in-memory file. Raises PicklingError for other files."""
     for name in ("stdin", "stdout", "stderr"):
         if file is getattr(sys, name) or file is getattr(sys, f"__{name}__"):
             return getattr, (sys, name)
@@ -387,4 +421,4 @@ def _file_parts(file: io.IOBase) -> Any:
 
 
 _fill_function = fill_function_state
-"""The name under which stored pickles of earlier releases have this function."""
+"""An alias, because stored pickles of earlier releases refer to the function by this name."""

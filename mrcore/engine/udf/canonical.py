@@ -1,23 +1,23 @@
-"""Hashes Python values, so that equal values have equal digests in every process: atoms and containers.
+"""Hashes Python atoms and containers canonically, so that equal values have equal digests in every process.
 
-:mod:`mrcore.engine.python.fingerprint` adds functions, classes and objects. The walk distinguishes three kinds of
-values:
+:mod:`mrcore.engine.python.fingerprint` adds functions, classes and objects. A depth-first traversal feeds the value to
+the hash, and distinguishes three kinds of values:
 
-- Values that can be changed in place, or can lead back to themselves, are numbered when the walk meets them. If it
-  meets one again, it writes the number. So cycles end, and shared values are walked once.
-- Values that are constant all the way down count by their value alone, because the compiler and the cache of compiled
-  modules decide whether two equal constants are one object or two. Their digests are kept for the next meeting.
-- Members of a set have no order. Each is walked by itself, with numbers of its own, and the sorted digests stand for
-  the set. If a member leads back to the set, the walk writes how many other sets are around that set.
+- Mutable values, and values that can be part of a cycle, are numbered on their first visit. A later visit hashes only
+  the number. This terminates cycles, and traverses shared values once.
+- Deeply immutable (*constant*) values are hashed by value alone, because whether two equal constants are the same
+  object depends on the compiler and the bytecode cache. Their digests are cached for later visits.
+- Set members have no order. Each member is hashed separately, with its own numbering, and the set is hashed as the
+  sorted digests. If a member refers back to an enclosing set, the nesting depth of that set is hashed.
 
-If several members reach the same objects, each would walk these again. So classes and functions, which members often
-share, are walked *apart*: their digest is computed as if they were the root, is kept, and stands for them in the walk
-of each member. Inside such a definition nothing else is walked apart, because its digest would then depend on which
-definition was walked first. If members still take too many steps, the whole walk begins anew, and members that are not
-constant count only by their types.
+Members that reach the same objects would each traverse them again. Classes and functions, which members often share,
+are therefore hashed *in isolation*: the digest is computed as if the definition were the root, cached, and used by
+every member. Isolation is never nested, because a digest would then depend on which definition was visited first. If
+the members still take too many steps, the whole traversal restarts, and hashes non-constant members only by their type.
 
-The stack is a list, so depth costs only memory. Everything that is written tells its own length, so different values
-give different bytes. Atoms have marshal's format; everything else begins with a byte with which these never begin.
+The traversal uses an explicit stack, so depth costs only memory. The encoding is self-delimiting, so different values
+produce different bytes. Atoms use marshal's format, and everything else starts with a byte that marshal never starts
+with.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
-SET_STEPS_MAX = 100_000  # steps inside sets, which take some seconds
+SET_STEPS_MAX = 100_000  # the limit on traversal steps inside sets; this many take a few seconds
 BULK_ITEMS = 1024  # items that are encoded at once
 BYTES_LARGE = 4096  # longer str and bytes are hashed without marshal
 
 _ATOMS = {int, float, complex, str, bytes, bool, type(None), type(...)}
 _HEAD = b"\1"
 _DIGEST = b"\2"
-_BY_VALUE = 2  # the version of marshal's format that has no references: equal atoms, equal bytes
+_BY_VALUE = 2  # the marshal version without back-references, in which equal atoms always give equal bytes
 
 
 class SetTooLargeError(Exception):
@@ -49,22 +49,23 @@ class SetTooLargeError(Exception):
 
 
 class CanonicalHasher:
-    """Walks over one value and hashes it. Subclasses add more types.
+    """Traverses one value and computes its canonical hash. Subclasses add more types.
 
     Args:
-        members_by_type: members of sets that are not constant count only by the names of their types.
+        members_by_type: whether to hash non-constant set members only by their type names.
     """
 
     def __init__(self, *, members_by_type: bool = False) -> None:
         self._members_by_type = members_by_type
         self._out = xxh3_128()
         self._stack: list[Any] = []
-        self._mixed = False  # whether the value that was begun last is not constant
-        # The keys are addresses. Each object is held too, so that no other can get its address.
+        self._mixed = False  # whether the innermost open value contains anything that is not constant
+        # These dicts are keyed by address. They also reference each object, so that its address cannot be reused.
         self._numbers: dict[Any, tuple[int, object]] = {}
-        self._constants: dict[int, tuple[bytes, object]] = {}  # what was written for each
-        self._open_sets: dict[int, int] = {}  # how many sets are around each set
-        self._apart: dict[int, tuple[bytes, object]] = {}  # digests of definitions
+        self._constants: dict[int, tuple[bytes, object]] = {}  # the bytes that were hashed for each constant
+        self._open_sets: dict[int, int] = {}  # the nesting depth of each set that is being traversed
+        # The digests of the classes and functions hashed in isolation.
+        self._apart: dict[int, tuple[bytes, object]] = {}
         self._is_apart = False
         self._steps = 0
 
@@ -85,29 +86,33 @@ class CanonicalHasher:
         return self._out.hexdigest()
 
     def other(self, value: Any) -> None:
-        """Writes a value of a type that is not in ``handlers``."""
-        raise TypeError(f"no canonical form: {type(value)}")
+        """Hashes a value whose type is not in ``handlers``. Subclasses override this."""
+        raise TypeError(f"cannot hash a value of type {type(value)}: it has no canonical form")
 
     # ---- for handlers ------------------------------------------------------------------------
 
     def head(self, *atoms: Any) -> None:
-        """Writes the head of a value, from which the kind and number of all parts that follow must be known."""
+        """Hashes a value's header, which must determine the kind and number of the parts that follow."""
         self._out.update(_HEAD + dumps(atoms, _BY_VALUE))
 
     def push(self, parts: Sequence[object]) -> None:
-        """Makes the walk go on with these values, in their order."""
+        """Schedules values to be hashed next, in order."""
         self._stack.extend(reversed(parts))
 
     def raw(self, data: Any) -> None:
-        """Writes bytes as they are. The head must say how many."""
+        """Hashes raw bytes. The preceding header must include their length."""
         self._out.update(data)
 
     def is_met(self, value: object, key: object = None) -> bool:
-        """Numbers a value that is not constant. Returns True if it was enough to write its number or type."""
+        """Registers a visit to a non-constant value. Returns False if the caller must now hash its contents.
+
+        Returns True after hashing a back-reference for a value that was visited before, or only the type name inside a
+        set with ``members_by_type``.
+        """
         self._mixed = True
         key = address_of(value) if key is None else key
-        if (known := self._numbers.get(key)) is not None:
-            self.head("met", known[0])
+        if (entry := self._numbers.get(key)) is not None:
+            self.head("met", entry[0])
             return True
         if self._open_sets:
             if self._members_by_type:
@@ -118,12 +123,16 @@ class CanonicalHasher:
         return False
 
     def is_apart(self, value: object) -> bool:
-        """Walks a definition apart if a member of a set leads to it. Returns whether that is so."""
+        """Hashes a class or function in isolation if it is reached from a set member. Returns whether it did.
+
+        An isolated digest does not depend on the enclosing traversal, so it is cached for other members.
+        """
         if not self._open_sets or self._is_apart:
             return False
-        self._mixed = True  # the value that holds it is written differently outside sets
-        if (known := self._apart.get(address_of(value))) is not None:
-            self._out.update(known[0])
+        # The enclosing value hashes differently outside a set, so it must not be cached as a constant.
+        self._mixed = True
+        if (cached := self._apart.get(address_of(value))) is not None:
+            self._out.update(cached[0])
         else:
             self._stack += (_Apart(value, self._out, self._numbers, self._open_sets), value)
             self._out = xxh3_128()
@@ -132,48 +141,50 @@ class CanonicalHasher:
             self._is_apart = True
         return True
 
-    def _end_apart(self, apart: _Apart) -> None:
+    def _end_apart(self, frame: _Apart) -> None:
+        """Caches the digest of a definition hashed in isolation, and adds it to the resumed outer traversal."""
         token = _DIGEST + self._out.digest()
-        self._apart[address_of(apart.value)] = token, apart.value
-        self._out = apart.out
-        self._numbers = apart.numbers
-        self._open_sets = apart.open_sets
+        self._apart[address_of(frame.value)] = token, frame.value
+        self._out = frame.out
+        self._numbers = frame.numbers
+        self._open_sets = frame.open_sets
         self._is_apart = False
         self._out.update(token)
 
     @property
     def met(self) -> int:
-        """How many values have numbers."""
+        """The number of non-constant values visited so far."""
         return len(self._numbers)
 
     def is_written(self, value: object) -> bool:
-        """Whether a value that may be constant was met before; if so, writes its digest or number."""
+        """Returns whether a possibly constant value was visited before, and if so hashes its digest or number."""
         key = address_of(value)
         if (token := self._constants.get(key)) is not None:
             self._out.update(token[0])
             return True
-        if (known := self._numbers.get(key)) is not None:
+        if (entry := self._numbers.get(key)) is not None:
             self._mixed = True
-            self.head("met", known[0])
+            self.head("met", entry[0])
             return True
         return False
 
     def begin(self, value: object) -> None:
-        """Begins a value that may be constant: all that is written and pushed next, until that is walked."""
+        """Starts a separate digest for a possibly constant value. It ends when the parts pushed next are hashed."""
         self._stack.append(_End(value, self._out, self._mixed))
         self._out = xxh3_128()
         self._mixed = False
 
     def keep(self, value: object, token: bytes) -> None:
-        """Writes the token of a constant value, and keeps it for the next meeting."""
+        """Hashes the encoding ``token`` of a constant value, and caches it for later visits."""
         self._out.update(token)
         self._constants[address_of(value)] = token, value
 
     def keep_head(self, value: object, *atoms: Any) -> None:
-        """Writes and keeps a constant value that consists of a head alone."""
+        """Hashes and caches a constant value that consists only of a header."""
         self.keep(value, _HEAD + dumps(atoms, _BY_VALUE))
 
     def _end(self, end: _End) -> None:
+        """Finishes the digest that :meth:`begin` started, and adds it to the enclosing hash."""
         token = _DIGEST + self._out.digest()
         is_mixed = self._mixed
         self._out = end.out
@@ -181,6 +192,7 @@ class CanonicalHasher:
         self._settle(end.value, token, is_mixed)
 
     def _settle(self, value: object, token: bytes, is_mixed: bool) -> None:
+        """Hashes a finished value's digest. Caches it if the value is constant, and otherwise numbers the value."""
         if not is_mixed:
             self.keep(value, token)
             return
@@ -189,12 +201,13 @@ class CanonicalHasher:
         self._numbers.setdefault(address_of(value), (len(self._numbers), value))
 
     def _step(self, count: int) -> None:
+        """Counts traversal steps inside sets, and raises SetTooLargeError above ``SET_STEPS_MAX``."""
         if self._open_sets and not self._members_by_type:
             self._steps += count
             if self._steps > SET_STEPS_MAX:
                 raise SetTooLargeError
 
-    # ---- atoms, alone and many at once ---------------------------------------------------------
+    # ---- atoms, singly and in bulk -------------------------------------------------------------
 
     def _atom(self, value: Any) -> None:
         if type(value) in (str, bytes) and len(value) > BYTES_LARGE:
@@ -205,13 +218,13 @@ class CanonicalHasher:
             self._out.update(dumps(value, _BY_VALUE))
 
     def _bulk(self, values: list[Any] | tuple[Any, ...]) -> None:
-        """Writes values for which :func:`_is_flat` holds, many at once."""
+        """Hashes a sequence of atoms or tuples of atoms, with one marshal call per chunk."""
         self._step(len(values) // 64)
         for first in range(0, len(values), BULK_ITEMS):
             chunk = values[first : first + BULK_ITEMS]
             try:
                 self._out.update(dumps(chunk, _BY_VALUE))
-            except ValueError:  # one of 2 GiB or more is among them
+            except ValueError:  # marshal rejects a value of 2 GiB or more
                 self.head("apart")
                 for value in chunk:
                     for atom in value if type(value) is tuple else (value,):
@@ -235,6 +248,7 @@ class CanonicalHasher:
             (self._bulk if is_flat else self.push)(value)
 
     def _dict(self, value: dict[Any, Any]) -> None:
+        """Hashes a dict as a list of keys and a list of values, each in bulk if it has only atoms or flat tuples."""
         if self.is_met(value):
             return
         columns = list(value), list(value.values())
@@ -246,7 +260,9 @@ class CanonicalHasher:
         self.push([part for column, is_flat in zip(columns, are_flat, strict=True) if not is_flat for part in column])
 
     def _set(self, value: Collection[Any]) -> None:
+        """Starts hashing a set or frozenset, with a separate digest per member so that their order is irrelevant."""
         if (level := self._open_sets.get(address_of(value))) is not None:
+            # A cycle leads back to a set that is still being traversed.
             self._mixed = True
             self.head("around", level)
             return
@@ -263,7 +279,7 @@ class CanonicalHasher:
             self._stack.extend(_Member(member, end) for member in value)
 
     def _member(self, member: _Member) -> None:
-        """Begins a member of a set; when it is popped a second time, it has been walked, and its digest is kept."""
+        """Hashes a set member in two visits: the first starts a separate digest, and the second collects it."""
         if member.kept is None:
             member.kept = self._out, self._numbers, self._mixed
             self._out = xxh3_128()
@@ -276,6 +292,7 @@ class CanonicalHasher:
             self._out, self._numbers, self._mixed = member.kept
 
     def _set_end(self, end: _SetEnd) -> None:
+        """Finishes a set by hashing the sorted digests of its members."""
         self._open_sets.pop(address_of(end.value), None)
         out = xxh3_128(dumps((type(end.value).__name__, len(end.digests)), _BY_VALUE))
         for digest in sorted(end.digests):
@@ -290,7 +307,7 @@ class CanonicalHasher:
 
 
 class _End(NamedTuple):
-    """Stands on the stack below the parts of a value that may be constant."""
+    """A stack marker that ends a possibly constant value. It holds the state of the enclosing hash."""
 
     value: object
     out: xxh3_128
@@ -298,7 +315,7 @@ class _End(NamedTuple):
 
 
 class _Apart(NamedTuple):
-    """Stands on the stack below a definition that is walked apart."""
+    """A stack marker that ends a definition hashed in isolation. It holds the state of the outer traversal."""
 
     value: object
     out: xxh3_128
@@ -307,7 +324,7 @@ class _Apart(NamedTuple):
 
 
 class _SetEnd:
-    """Stands on the stack below the members of a set."""
+    """A stack marker that ends a set. It collects the digests of the members."""
 
     __slots__ = ("digests", "mixed", "value")
 
@@ -318,7 +335,7 @@ class _SetEnd:
 
 
 class _Member:
-    """A member of a set, on the stack."""
+    """A stack entry for a set member. ``kept`` saves the outer traversal's state while the member is hashed."""
 
     __slots__ = ("end", "kept", "value")
 
@@ -342,16 +359,16 @@ CanonicalHasher.handlers = {
 
 
 def address_of(value: object) -> int:
-    """Returns the key under which a value is remembered. Addresses are never written or sorted."""
+    """Returns an object's identity, for use as a dict key only. Addresses must never be hashed or sorted."""
     return id(value)
 
 
 def _is_flat(values: Collection[Any]) -> bool:
-    """Whether all are atoms or tuples of atoms, so that marshal can write them by value."""
+    """Returns whether all values are atoms or tuples of atoms, which marshal can encode by value."""
     kinds = set(map(type, values))
     if kinds <= _ATOMS:
         return True
     if kinds - _ATOMS != {tuple}:
         return False
-    inner = values if len(kinds) == 1 else [value for value in values if type(value) is tuple]
-    return set(map(type, chain.from_iterable(inner))) <= _ATOMS
+    tuples = values if len(kinds) == 1 else [value for value in values if type(value) is tuple]
+    return set(map(type, chain.from_iterable(tuples))) <= _ATOMS

@@ -31,16 +31,15 @@ if TYPE_CHECKING:
 
 
 class Definitions:
-    """The definitions that some programs use.
+    """Collects and pickles the script-level definitions that a job's programs share. Pickling errors propagate.
 
     Args:
-        programs: all that will be passed to :meth:`dump_program`, except for mrcore's own functions.
-        named: further classes and functions of ``__main__``, which the job's items use.
+        programs: everything that will be passed to :meth:`dump_program`, except mrcore's own functions.
+        named: additional classes and functions of ``__main__`` that the job's elements use.
 
     Attributes:
-        pickled: two pickles of lists, which share a memo. The lists together have the definitions by their numbers.
-
-    Raises what pickling raises.
+        pickled: two consecutive pickles of lists, which share a memo. A definition's number is its index in their
+            concatenation.
     """
 
     def __init__(self, programs: Iterable[object], named: Iterable[object] = ()) -> None:
@@ -51,17 +50,18 @@ class Definitions:
         out = io.BytesIO()
         pickler = _RecordingPickler(out)
         pickler.dump(roots)
-        # An object that both parts have, such as a sentinel, would no longer be equal to itself if it were copied.
+        # An object that both the definitions and a program use, such as a sentinel, becomes a definition too, so that
+        # it keeps its identity.
         shared = _objects_outside_jobs(roots) if pickler.has_met_job else pickler.objects
         in_both = [value for address, value in finder.objects.items() if address in shared]
         pickler.dump(in_both)
         self.pickled = out.getvalue()
-        self._values = [*roots, *in_both]  # held, so that no other object gets one of their addresses
+        self._values = [*roots, *in_both]  # keep them alive, so that their addresses are not reused
         self._numbers = {address_of(value): number for number, value in enumerate(self._values)}
         self._stubs = finder.stubs
 
     def dump_program(self, program: object) -> bytes:
-        """Returns the pickle of the part of a program that each task loads. Raises what pickling raises."""
+        """Pickles the per-task part of a program, with references to the definitions. Pickling errors propagate."""
         out = io.BytesIO()
         _ProgramPickler(out, self._numbers, self._stubs).dump(program)
         return out.getvalue()
@@ -71,10 +71,11 @@ _StubKey = tuple[int, int]  # the addresses of a function's code and globals
 
 
 class _RecordingPickler(ValuePickler):
-    """Pickles by value, and keeps the objects whose identity matters, by their addresses.
+    """Pickles by value, and records the objects whose identity matters, by address.
 
     Args:
-        skips_jobs: leaves out jobs and other objects of mrcore, so that the pickle is of no use.
+        skips_jobs: whether to omit jobs and other mrcore objects. The pickle is then unusable, and only the recorded
+            objects matter.
     """
 
     def __init__(self, out: Any, *, skips_jobs: bool = False) -> None:
@@ -94,14 +95,17 @@ class _RecordingPickler(ValuePickler):
 
 
 def _objects_outside_jobs(roots: list[object]) -> dict[int, object]:
-    """Returns the objects of definitions, without the parts of a job that a global names: each task needs its own."""
+    """Returns the identity-sensitive objects that are reachable from ``roots`` without passing through a job.
+
+    A job's attributes are excluded even if a global refers to the job, because each task needs its own copy.
+    """
     pickler = _RecordingPickler(_Discard(), skips_jobs=True)
     pickler.dump(roots)
     return pickler.objects
 
 
 class _DefinitionFinder(_RecordingPickler):
-    """Goes through programs as :class:`_ProgramPickler` will, and collects the definitions at which that stops."""
+    """A dry run of :class:`_ProgramPickler` that collects the definitions and function stubs that programs need."""
 
     def __init__(self) -> None:
         super().__init__(_Discard())
@@ -124,7 +128,7 @@ class _DefinitionFinder(_RecordingPickler):
 
 
 class _ProgramPickler(ValuePickler):
-    """Pickles by value, except for the definitions."""
+    """Pickles a program by value, but refers to shared definitions by number."""
 
     def __init__(self, out: io.BytesIO, numbers: dict[int, int], stubs: dict[_StubKey, types.FunctionType]) -> None:
         super().__init__(out)
@@ -142,13 +146,18 @@ class _ProgramPickler(ValuePickler):
 
 
 class _Discard:
-    """A file that keeps nothing."""
+    """A file that discards everything written to it."""
 
     def write(self, data: object) -> None:
         """Drops the bytes."""
 
 
 def _is_definition(value: Any) -> bool:
+    """Returns whether a class or function is loaded once per job rather than once per task.
+
+    These are non-importable classes, non-importable cached functions that are not bound to an object, and the named
+    functions of ``__main__``.
+    """
     if isinstance(value, type):
         return not is_importable(value)
     if isinstance(value, functools._lru_cache_wrapper):
@@ -157,7 +166,10 @@ def _is_definition(value: Any) -> bool:
 
 
 def _uses_self(function: object) -> bool:
-    """Whether a cached function belongs to an object, of which each task has a copy of its own."""
+    """Returns whether a function is bound to an object, as a method, as a partial or through its closure.
+
+    Such a function cannot be shared between tasks, because each task has its own copy of the object.
+    """
     pending = [function]
     seen: set[int] = set()
     while pending:
@@ -173,31 +185,32 @@ def _uses_self(function: object) -> bool:
 
 
 def _belongs_to_task(value: object) -> bool:
-    """Whether this is a job, or another object whose class derives from one of mrcore's."""
+    """Returns whether a value is a job, or any other instance of an mrcore class or subclass."""
     return any(str(base.__module__).startswith("mrcore.") for base in type(value).__mro__)
 
 
 def _is_looked_up(method: types.MethodType) -> bool:
-    """Whether a task must take a method from its class: that of a job with a ``teardown`` and with further methods.
+    """Returns whether a bound method must be pickled as an attribute lookup rather than as a copy.
 
-    Under ``Inline`` the class is the program's own, so a copy of ``map`` would have other globals than the methods that
-    it calls, and ``teardown`` would not find what they have counted.
+    This applies to a job that defines ``teardown`` and also helper methods. Under ``Inline``, tasks use the driver's
+    own class. A copy of ``map`` would then have different globals from the helpers that it calls, and ``teardown``
+    would not see their updates.
     """
     job = method.__self__
     if isinstance(job, type) or not _belongs_to_task(job) or getattr(job, method.__name__, None) != method:
         return False
-    own_names: set[str] = set()
+    user_methods: set[str] = set()
     hook_names = {"__dict__", "__init__", "__weakref__"}
     for base in type(job).__mro__[:-1]:
         if str(base.__module__).startswith("mrcore."):
             hook_names.update(vars(base))
         else:
-            own_names.update([name for name, value in vars(base).items() if hasattr(value, "__get__")])
-    return "teardown" in own_names and not own_names <= hook_names
+            user_methods.update([name for name, value in vars(base).items() if hasattr(value, "__get__")])
+    return "teardown" in user_methods and not user_methods <= hook_names
 
 
 def _has_identity(value: object) -> bool:
-    """Whether a copy of an object would differ from it."""
+    """Returns whether an object's identity matters, so that an unpickled copy could not replace it."""
     kind: Any = type(value)
     if kind is types.FunctionType:
         return not is_importable(value)
@@ -208,10 +221,10 @@ def _has_identity(value: object) -> bool:
 
 
 def _needs_stub(value: object) -> bool:
-    """Whether this is a function that travels by value, and whose globals are not a module that workers have."""
+    """Returns whether a value is a function that is pickled by value, and whose globals are not a job file's module."""
     if type(value) is not types.FunctionType or is_importable(value):
         return False
-    if value.__globals__ is vars(functools):  # made by singledispatch, which has a pickle of its own
+    if value.__globals__ is vars(functools):  # created by singledispatch, which has its own reducer
         return False
     return all(vars(module) is not value.__globals__ for module in job_modules())
 
@@ -221,19 +234,23 @@ def _stub_key(function: types.FunctionType) -> _StubKey:
 
 
 def _stub_of(function: types.FunctionType) -> types.FunctionType:
-    """Returns a stub. Modules stay in its closure, because cloudpickle imports the submodules that the code names."""
+    """Returns a function with the same code and globals, whose closure variables are None.
+
+    Modules stay in the closure, because cloudpickle uses them to import the submodules that the code refers to.
+    """
     contents = [_content_of(cell) for cell in function.__closure__ or ()]
     cells = [types.CellType(content if isinstance(content, types.ModuleType) else None) for content in contents]
     return types.FunctionType(function.__code__, function.__globals__, function.__name__, None, tuple(cells))
 
 
 def _content_of(cell: types.CellType) -> object:
-    with contextlib.suppress(ValueError):  # it is empty
+    with contextlib.suppress(ValueError):  # the cell is empty
         return cell.cell_contents
     return None
 
 
 def _function_parts(function: types.FunctionType, stub: types.FunctionType | None) -> Any:
+    """Returns the reduce tuple that rebuilds a function from its closure and from the code and globals of its stub."""
     arguments = stub, function.__name__, function.__closure__
     return _function_from_stub, arguments, function_state(function), None, None, fill_function_state
 

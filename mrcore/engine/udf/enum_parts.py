@@ -1,8 +1,8 @@
-"""Pickles an enum's class by value, with every name of a member, and with what its ``__new__`` and ``__init__`` set.
+"""Pickles an enum class by value, including aliases and the attributes that ``__new__`` and ``__init__`` set.
 
-The class is made in the documented way for an enum with a ``__new__`` of its own. This ``__new__`` gives each member
-the value that it has in the program, so the user's ``__new__`` and ``__init__`` are not called again. These two, and
-everything else in the class, are set once the class exists.
+The class is recreated in the documented way for an enum with a custom ``__new__``. A temporary ``__new__`` gives each
+member its original value, so the user's ``__new__`` and ``__init__`` are not called again. These two methods, and all
+other attributes, are restored once the class exists.
 """
 
 from __future__ import annotations
@@ -15,23 +15,23 @@ _MADE_ANEW = {
     "_generate_next_value_", "_hashable_values_", "_member_map_", "_member_names_", "_member_type_",
     "_unhashable_values_", "_unhashable_values_map_", "_value2member_map_",
 }  # fmt: skip
-"""Attributes of an enum's class that are set when the class is made."""
+"""The attributes that creating an enum class sets, and that are therefore not pickled."""
 _MEMBER_MADE_ANEW = {"__objclass__", "_inverted_", "_name_", "_sort_order_", "_value_"}
 
 
 def enum_parts(kind: Any) -> Any:
-    """Returns how an enum's class is pickled: function, arguments, state, and the function that sets the state."""
+    """Returns the reduce tuple that pickles an enum class by value."""
     members = [(name, member._value_, _arguments(kind, member)) for name, member in kind.__members__.items()]
-    inside = {
+    class_attributes = {
         name: value for name, value in vars(kind).items() if name not in _MADE_ANEW and name not in kind.__members__
     }
-    attributes = {
+    member_attributes = {
         name: {key: value for key, value in getattr(member, "__dict__", {}).items() if key not in _MEMBER_MADE_ANEW}
         for name, member in kind.__members__.items()
     }
     options = {"boundary": kind._boundary_} if issubclass(kind, enum.Flag) else {}
-    made = type(kind), kind.__name__, kind.__qualname__, kind.__module__, kind.__bases__, members, options
-    return make_enum, made, (inside, attributes), None, None, fill_enum
+    arguments = type(kind), kind.__name__, kind.__qualname__, kind.__module__, kind.__bases__, members, options
+    return make_enum, arguments, (class_attributes, member_attributes), None, None, fill_enum
 
 
 def make_enum(
@@ -43,7 +43,7 @@ def make_enum(
     members: list[tuple[str, Any, tuple[Any, ...]]],
     options: dict[str, Any],
 ) -> Any:
-    """Returns the class with its members, and with no other attributes of its own."""
+    """Recreates a pickled enum class with only its members. :func:`fill_enum` restores the other attributes."""
 
     def new(kind: Any, index: Any) -> Any:
         _, value, arguments = members[index[0] if isinstance(index, tuple) else index]
@@ -51,34 +51,36 @@ def make_enum(
         member._value_ = value
         return member
 
-    inside: Any = metaclass.__prepare__(name, bases)
-    inside["__module__"] = module
-    inside["__qualname__"] = qualname
-    inside["__new__"] = new
-    inside["__init__"] = lambda member, *arguments: None
+    namespace: Any = metaclass.__prepare__(name, bases)
+    namespace["__module__"] = module
+    namespace["__qualname__"] = qualname
+    namespace["__new__"] = new
+    namespace["__init__"] = lambda member, *arguments: None
+    # Each member is declared with its index, which new() replaces with the real value.
     for index, (member, _, _) in enumerate(members):
-        inside[member] = index
-    made = metaclass.__new__(metaclass, name, bases, inside, **options)
-    for ours in ("__init__", "__new_member__"):
-        if ours in vars(made):
-            delattr(made, ours)
-    return made
+        namespace[member] = index
+    enum_class = metaclass.__new__(metaclass, name, bases, namespace, **options)
+    for temporary_name in ("__init__", "__new_member__"):
+        if temporary_name in vars(enum_class):
+            delattr(enum_class, temporary_name)
+    return enum_class
 
 
 def fill_enum(kind: Any, state: tuple[dict[str, Any], dict[str, dict[str, Any]]]) -> None:
     """Sets the attributes of the class and of its members."""
-    inside, attributes = state
-    for name, value in inside.items():
+    class_attributes, attributes = state
+    for name, value in class_attributes.items():
         setattr(kind, name, value)
-    for name, own in attributes.items():
-        if own:
-            vars(kind.__members__[name]).update(own)
+    for name, member_attributes in attributes.items():
+        if member_attributes:
+            vars(kind.__members__[name]).update(member_attributes)
 
 
 def unpickled_member_state(kind: Any) -> dict[str, list[Any]]:
-    """Returns by name what members have beyond their pickles, for a fingerprint; empty for an ordinary enum.
+    """Returns the state that the pickles of an enum's members omit, by member name, for fingerprinting.
 
-    A member's pickle has its value alone, and in some releases of Python only its name.
+    A member's pickle holds only its value, or in some Python releases only its name. The result is empty for an
+    ordinary enum.
     """
     states = {}
     for name, member in kind.__members__.items():
@@ -94,16 +96,16 @@ def unpickled_member_state(kind: Any) -> dict[str, list[Any]]:
 def _is_pickled_by_value(member: enum.Enum) -> bool:
     try:
         return member.__reduce_ex__(4)[0] is type(member)
-    except Exception:  # the method may be the user's
+    except Exception:  # the user may have overridden the method
         return False
 
 
 def _arguments(kind: Any, member: Any) -> tuple[Any, ...]:
-    """Returns the arguments from which a mixed-in type, such as int, makes its part of the member."""
-    mixed = kind._member_type_
-    if mixed is object:
+    """Returns the ``__new__`` arguments that recreate a member as an instance of its mixin type, such as int."""
+    mixin_type = kind._member_type_
+    if mixin_type is object:
         return ()
-    if hasattr(mixed, "__getnewargs__"):
-        return tuple(mixed.__getnewargs__(member))
-    made = mixed.__reduce__(member)
-    return tuple(made[1]) if isinstance(made, tuple) and made[0] is type(member) else ()
+    if hasattr(mixin_type, "__getnewargs__"):
+        return tuple(mixin_type.__getnewargs__(member))
+    reduced = mixin_type.__reduce__(member)
+    return tuple(reduced[1]) if isinstance(reduced, tuple) and reduced[0] is type(member) else ()

@@ -1,8 +1,8 @@
-"""Tells the modules of installed libraries, whose name is enough to identify them, from the user's own.
+"""Distinguishes the modules of installed libraries from the user's own modules.
 
-Library modules are those of Python, those of mrcore, and those in a ``site-packages`` or ``dist-packages`` folder. A
-name and the library's version stand for all that is in them. Everything else is the user's own: the job's file, the
-files beside it, a project installed in place. It may change between two runs and keep its name.
+Library modules are the standard library, mrcore, and modules in a ``site-packages`` or ``dist-packages`` directory. A
+name and the library's version identify their contents. Everything else belongs to the user: the job file, its sibling
+files, and editable installs. These may change between two runs without changing their names.
 """
 
 from __future__ import annotations
@@ -18,19 +18,21 @@ _LIBRARY_FOLDERS = {"site-packages", "dist-packages"}
 _PYTHON_FOLDER = os.path.dirname(os.__file__) + os.sep
 _OUR_FOLDER = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 _OUR_VERSION = "0.9.0"
-"""Stands for every release of mrcore, so that stored fingerprints stay valid after an upgrade. Whether a release
-computes other results is told by the revisions in :mod:`mrcore.runtime.identity`."""
-_HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: made at run time, as by a class statement
+"""The fixed version that fingerprints use for every mrcore release, so that they stay valid after an upgrade.
+
+The revisions in :mod:`mrcore.runtime.identity` record when a release changes results.
+"""
+_HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: the type was created at run time, for example by a class statement
 
 
 class LibraryModules:
-    """Finds out which modules belong to libraries, and remembers the answers. ``own`` never do."""
+    """Determines and caches which modules belong to libraries. The modules in ``own`` always count as user code."""
 
     def __init__(self, own: tuple[str, ...] = ()) -> None:
         self._versions: dict[str, str | None] = dict.fromkeys(own)
 
     def version(self, module: object) -> str | None:
-        """Returns the version, perhaps empty, of the library that a module belongs to; None if it is the user's."""
+        """Returns the version of a module's library (empty if it has none), or None for a user module."""
         if not isinstance(module, str):
             return None
         if module not in self._versions:
@@ -38,24 +40,24 @@ class LibraryModules:
         return self._versions[module]
 
     def place(self, value: Any) -> tuple[str, str, str] | None:
-        """Returns module, name and version of a function or class that a library has under its own name.
+        """Returns the module, qualified name and version that identify a library's function or class.
 
-        Returns None if it is the user's, or if a library made it at run time, such as a decorator's inner function.
+        Returns None if it is user code, or cannot be looked up by its name, like the inner function of a decorator.
         """
         module = getattr(value, "__module__", None)
         name = getattr(value, "__qualname__", None)
-        if isinstance(value, type) and not value.__flags__ & _HEAP_TYPE:  # written in C; its module may not have it
+        if isinstance(value, type) and not value.__flags__ & _HEAP_TYPE:  # a C type, which its module may not export
             return str(module), str(name), self.version(module) or ""
         version = self.version(module)
         if version is None or not isinstance(module, str) or not isinstance(name, str):
             return None
         if isinstance(value, types.FunctionType) and self.version(value.__globals__.get("__name__")) is None:
-            return None  # a user's function, with the name of the one that it wraps or replaces
+            return None  # a user function that has taken the name of a library function that it wraps or replaces
         return (original_module(module, name), name, version) if _found(module, name) is value else None
 
 
 def is_installed(path: str | None) -> bool:
-    """Whether a file belongs to Python, to mrcore or to an installed library, so that nobody edits it between two jobs.
+    """Returns whether a file belongs to Python, mrcore or an installed library, and so is assumed not to change.
 
     ``path`` is None for a module without a file, which counts as installed.
     """
@@ -65,6 +67,7 @@ def is_installed(path: str | None) -> bool:
 
 
 def _version(module: str) -> str | None:
+    """Returns the version of a module's library (empty if it has none), or None for a user module."""
     top = module.partition(".")[0]
     if top == "mrcore":
         return _OUR_VERSION
@@ -72,7 +75,8 @@ def _version(module: str) -> str | None:
     is_library = is_installed(file) if isinstance(file, str) else top in sys.stdlib_module_names
     if not is_library:
         return None
-    if top in sys.stdlib_module_names:  # Python 3.15 warns of those that its modules still give when asked
+    # Bypass getattr(), because Python 3.15 warns when a standard module's __version__ is accessed.
+    if top in sys.stdlib_module_names:
         version = getattr(sys.modules.get(top), "__dict__", {}).get("__version__")
     else:
         version = getattr(sys.modules.get(top), "__version__", "")
@@ -80,11 +84,11 @@ def _version(module: str) -> str | None:
 
 
 def _found(module: str, name: str) -> object:
-    """Returns what a module has under a qualified name, or None."""
-    found: Any = sys.modules.get(module)
+    """Returns the object with a qualified name in a loaded module, or None if there is none."""
+    value: Any = sys.modules.get(module)
     for part in name.split("."):
         try:
-            found = getattr(found, part, None)
+            value = getattr(value, part, None)
         except Exception:  # a property of a metaclass may raise anything
             return None
-    return found.__func__ if type(found) is types.MethodType else found
+    return value.__func__ if type(value) is types.MethodType else value

@@ -1,6 +1,6 @@
-"""The settings of Python that decide what users' functions return: the decimal context and the recursion limit.
+"""The interpreter settings that affect the results of user functions: the decimal context and the recursion limit.
 
-They travel with each program. A worker applies them when it loads a job, and restores its own when the job ends.
+They are sent with each program. A worker applies them when it loads a job, and restores its own when the job ends.
 """
 
 from __future__ import annotations
@@ -37,23 +37,24 @@ class InterpreterSettings(NamedTuple):
 
     decimal: DecimalSettings
     recursion_limit: int
-    stack_bytes: int  # the soft limit; negative: there is none
+    stack_bytes: int  # the soft limit on the stack size, negative if unlimited
 
     def adopt(self) -> None:
-        """Gives this thread the settings of a program. Limits are only raised, because mrcore's code needs room too."""
+        """Applies the driver's settings to this thread. Limits are never lowered, because mrcore needs stack too."""
         set_decimal_settings(self.decimal)
         if self.recursion_limit <= sys.getrecursionlimit():
             return
-        # Python 3.11 overflows the stack instead of raising RecursionError, and the program may have had a larger one.
-        wanted = max(self.stack_bytes, self.recursion_limit * _STACK_BYTES_A_LEVEL)
-        wanted = _STACK_BYTES_MAX if self.stack_bytes < 0 else min(wanted, _STACK_BYTES_MAX)
+        # Raise the stack limit too: Python 3.11 may overflow the stack instead of raising RecursionError, and the
+        # driver's stack may be larger.
+        stack_limit = max(self.stack_bytes, self.recursion_limit * _STACK_BYTES_A_LEVEL)
+        stack_limit = _STACK_BYTES_MAX if self.stack_bytes < 0 else min(stack_limit, _STACK_BYTES_MAX)
         soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
-        if 0 <= soft < wanted:
-            resource.setrlimit(resource.RLIMIT_STACK, (wanted if hard < 0 else min(wanted, hard), hard))
+        if 0 <= soft < stack_limit:
+            resource.setrlimit(resource.RLIMIT_STACK, (stack_limit if hard < 0 else min(stack_limit, hard), hard))
         sys.setrecursionlimit(self.recursion_limit)
 
     def restore(self) -> None:
-        """Gives this thread back the settings that it had when they were read."""
+        """Restores exactly these settings in this thread, lowering limits if necessary."""
         set_decimal_settings(self.decimal)
         sys.setrecursionlimit(self.recursion_limit)
         soft, hard = resource.getrlimit(resource.RLIMIT_STACK)
@@ -81,7 +82,7 @@ def decimal_settings() -> DecimalSettings:
 
 
 def set_decimal_settings(settings: DecimalSettings) -> None:
-    """Sets the decimal context of this thread. An equal one stays, because the program may hold a reference to it."""
+    """Sets this thread's decimal context. An equal context is kept, because user code may hold a reference to it."""
     if settings == decimal_settings():
         return
     import decimal
@@ -100,7 +101,7 @@ def set_decimal_settings(settings: DecimalSettings) -> None:
 
 
 def with_decimal_context(target: Callable[..., None]) -> Callable[..., None]:
-    """Returns the target for a new thread that has the present decimal context, which threads do not inherit."""
+    """Wraps a thread's target so that it runs with the caller's decimal context, which threads do not inherit."""
     settings = decimal_settings()
 
     def run(*arguments: Any) -> None:

@@ -1,11 +1,12 @@
 """Runs JOB.py as a module, from the bytes that the driver read, under the same name in the driver and in each worker.
 
-So pickles refer to its functions and classes by name, as to those of any module, and what works in a script works here:
-tracebacks, enums, slots, cached functions. Nothing reads the file again, so an edit during the job changes nothing.
+Pickles can then refer to its functions and classes by name, as for any module, and everything that works in a script
+works here: tracebacks, enums, slots and cached functions. The file is never read again, so editing it during the job
+has no effect.
 
-The driver may change the module after it has run: for example, a function of the job may set a global from its
-arguments. A worker that only runs the file would miss such a change. So the driver notes what the module contains once
-it has run (:func:`load_job_file`), and everything that differs when the job starts travels too (:func:`changes`).
+The driver may modify the module after running it: for example, a function may set a global from the job's arguments. A
+worker that only ran the file would miss that. The driver therefore takes a snapshot of the module after running it
+(:func:`load_job_file`), and sends everything that differs when the job starts (:func:`changes`).
 """
 
 from __future__ import annotations
@@ -29,28 +30,30 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from importlib.machinery import ModuleSpec
 
-HOLDERS_MAX = 10_000  # classes and functions whose attributes are examined
+HOLDERS_MAX = 10_000  # the maximum number of classes and functions whose attributes are tracked
 
-Change = tuple[str, str, Any]  # qualified name of the class or function that has it, "" for the module; name; value
+# (owner, attribute name, value); the owner is the qualified name of a class or function, or "" for the module.
+Change = tuple[str, str, Any]
 
 
 class JobFile(NamedTuple):
-    """What a process needs to load the module."""
+    """Everything that a process needs to load a job file as a module."""
 
     module: str  # the module's name
     path: str  # as tracebacks show it
     source: bytes
     arguments: tuple[str, ...]  # sys.argv while the file runs
-    folder: str = ""  # the folder whose modules it may import
-    shadowing: tuple[str, ...] = ()  # those of them that have the name of another module: see mrcore.engine.udf.beside
+    folder: str = ""  # the directory whose modules it may import
+    # The modules in that directory that shadow another module; see mrcore.engine.udf.beside.
+    shadowing: tuple[str, ...] = ()
 
 
 class JobLoader:
-    """The loader of such a module, which also keeps the module's file.
+    """The import loader for a job file, which runs the stored source instead of reading the file.
 
     Attributes:
-        file: the bytes and their name.
-        noted: in a driver, what the module contained when it had run, by holder and name, as in a :data:`Change`.
+        file: the job file's source and names.
+        noted: in the driver, a snapshot of the module after it ran, by owner and name as in :data:`Change`.
     """
 
     def __init__(self, file: JobFile) -> None:
@@ -58,7 +61,7 @@ class JobLoader:
         self.noted: dict[tuple[str, str], _Token] = {}
 
     def create_module(self, spec: ModuleSpec) -> None:
-        """Returns None, so that Python makes an ordinary module."""
+        """Returns None, so that Python creates an ordinary module."""
 
     def exec_module(self, module: types.ModuleType) -> None:
         """Runs the file."""
@@ -71,21 +74,21 @@ class JobLoader:
         return importlib.util.decode_source(self.file.source)
 
 
-_ran: list[types.ModuleType] = []  # the modules of jobs' files, in the order in which they ran
+_ran: list[types.ModuleType] = []  # the modules of job files, in the order in which they were loaded
 
 
 def load_job_file(file: JobFile, *, note: bool = False) -> types.ModuleType:
-    """Returns the module of a job's file, and runs the file if this process does not have the module yet.
+    """Returns the module of a job file, and runs the file first if this process has not loaded it yet.
+
+    Any exception that the file raises propagates.
 
     Args:
-        file: the file; its ``arguments`` become ``sys.argv``.
-        note: note what the module contains, for :func:`changes`; only a driver needs this.
-
-    Raises whatever the file raises.
+        file: the job file. Its ``arguments`` become ``sys.argv``.
+        note: whether to take a snapshot of the module for :func:`changes`. Only the driver needs this.
     """
-    known = sys.modules.get(file.module)
-    if known is not None and _loader(known) is not None and _loader(known).file == file:  # type: ignore[union-attr]
-        return known
+    cached = sys.modules.get(file.module)
+    if cached is not None and _loader(cached) is not None and _loader(cached).file == file:  # type: ignore[union-attr]
+        return cached
     repair_flag_pickles()
     loader = JobLoader(file)
     spec = importlib.util.spec_from_loader(file.module, loader, origin=file.path)  # type: ignore[arg-type]
@@ -104,12 +107,12 @@ def load_job_file(file: JobFile, *, note: bool = False) -> types.ModuleType:
         sys.modules.pop(file.module, None)
         raise
     if note:
-        loader.noted = {(holder, name): _Token(value) for holder, name, value in _parts(module)}
+        loader.noted = {(owner, name): _Token(value) for owner, name, value in _parts(module)}
     return module
 
 
 def job_modules() -> list[types.ModuleType]:
-    """Returns the modules of jobs' files that this process has run."""
+    """Returns the modules of the job files that this process has loaded."""
     return [module for module in _ran if sys.modules.get(module.__name__) is module]
 
 
@@ -121,23 +124,23 @@ def job_file_of(module: types.ModuleType) -> JobFile:
 
 
 def changes(module: types.ModuleType) -> list[Change]:
-    """Returns what is new or different in a module, its classes and its functions since the module ran."""
+    """Returns the attributes of a job module, its classes and its functions that are new or changed since loading."""
     loader = _loader(module)
-    noted = {} if loader is None else loader.noted
+    snapshots = {} if loader is None else loader.noted
     return [
         (holder, name, value)
         for holder, name, value in _parts(module)
-        if (old := noted.get((holder, name))) is None or old.is_other(value)
+        if (old := snapshots.get((holder, name))) is None or old.is_other(value)
     ]
 
 
 def apply(module: types.ModuleType, changed: list[Change]) -> None:
     """Applies the driver's changes to a module that this process has run."""
-    for holder, name, value in changed:
-        held: Any = module
-        for part in holder.split(".") if holder else ():
-            held = getattr(held, part)
-        setattr(held, name, value)
+    for owner_name, name, value in changed:
+        owner: Any = module
+        for part in owner_name.split(".") if owner_name else ():
+            owner = getattr(owner, part)
+        setattr(owner, name, value)
 
 
 def _loader(module: object) -> JobLoader | None:
@@ -146,16 +149,16 @@ def _loader(module: object) -> JobLoader | None:
 
 
 def module_name(path: str) -> str:
-    """Returns a name for the module of a job's file: that of the file, unless another module has this name."""
+    """Returns the module name for a job file: its stem, or a prefixed form if that is invalid or already taken."""
     stem = os.path.splitext(os.path.basename(path))[0]
     is_free = stem.isidentifier() and stem not in sys.stdlib_module_names and stem != "mrcore"
-    if is_free and ((known := sys.modules.get(stem)) is None or _loader(known) is not None):
+    if is_free and ((existing := sys.modules.get(stem)) is None or _loader(existing) is not None):
         return stem
     return "job_file_" + "".join(letter if letter.isidentifier() or letter.isdecimal() else "_" for letter in stem)
 
 
 def _show_lines(file: JobFile) -> None:
-    """Makes tracebacks show the lines that run, not those of a later edit."""
+    """Puts the job file's source into ``linecache``, so that tracebacks are unaffected by later edits."""
     try:
         lines = importlib.util.decode_source(file.source).splitlines(keepends=True)
     except (SyntaxError, UnicodeDecodeError):  # compile() will report it
@@ -163,11 +166,11 @@ def _show_lines(file: JobFile) -> None:
     linecache.cache[file.path] = (len(file.source), None, lines, file.path)
 
 
-# ---- what stands in a module ---------------------------------------------------------------------
+# ---- snapshots of a module's contents ------------------------------------------------------------
 
 
 class _Token:
-    """A value as it was noted: the object itself and, if it can be changed in place and pickled, a digest."""
+    """A snapshot for detecting changes: the object itself and, if it is mutable and picklable, its digest."""
 
     __slots__ = ("digest", "value")
 
@@ -176,6 +179,7 @@ class _Token:
         self.digest = _digest(value)
 
     def is_other(self, value: object) -> bool:
+        """Returns whether ``value`` is a different object, or has been mutated since the snapshot."""
         return value is not self.value or (self.digest is not None and _digest(value) != self.digest)
 
 
@@ -183,7 +187,7 @@ _CONSTANT = (int, float, complex, str, bytes, bool, type(None), type, types.Func
 
 
 def _digest(value: object) -> bytes | None:
-    """Returns a digest of the value's pickle; None if the value cannot be changed in place, or cannot be pickled."""
+    """Returns a digest of a value's pickle, or None if its type is in ``_CONSTANT`` or it cannot be pickled."""
     if isinstance(value, _CONSTANT):
         return None
     out = _Hash()
@@ -207,17 +211,20 @@ class _Hash:
 
 
 def _parts(module: types.ModuleType) -> Iterator[Change]:
-    """Yields what a module and its own classes and functions contain, except Python's special names."""
-    holders: list[tuple[str, Any]] = [("", module)]
-    for at in range(HOLDERS_MAX):
-        if at == len(holders):
+    """Yields (owner, name, value) for the attributes of a module and of the classes and functions defined in it.
+
+    Names of the forms ``__name`` and ``_name_`` are skipped.
+    """
+    owners: list[tuple[str, Any]] = [("", module)]
+    for index in range(HOLDERS_MAX):
+        if index == len(owners):
             break
-        path, holder = holders[at]
-        for name, value in list(vars(holder).items()):
+        path, owner = owners[index]
+        for name, value in list(vars(owner).items()):
             if name.startswith("__") or (name.startswith("_") and name.endswith("_")):
                 continue
             yield path, name, value
-            inner = f"{path}.{name}" if path else name
-            is_own = isinstance(value, type | types.FunctionType) and value.__module__ == module.__name__
-            if is_own and value.__qualname__ == inner:
-                holders.append((inner, value))
+            qualified_name = f"{path}.{name}" if path else name
+            is_defined_here = isinstance(value, type | types.FunctionType) and value.__module__ == module.__name__
+            if is_defined_here and value.__qualname__ == qualified_name:
+                owners.append((qualified_name, value))

@@ -1,6 +1,6 @@
-"""Finds modules of the user that no process has loaded yet, because functions import them only when they are called.
+"""Finds user modules that are not loaded yet, because functions import them only when they are called.
 
-A worker on another machine needs their files, too. Which ones these are is read from the files that import them.
+Workers on other machines need these files too. They are found by parsing the import statements of the user's files.
 """
 
 from __future__ import annotations
@@ -18,15 +18,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+# The maximum number of files whose imports are parsed.
 FILES_MAX = 10_000
 
 
 def imported_later(places: Sequence[str]) -> list[str]:
-    """Returns the files of modules that the user's loaded modules import, or these in their turn, but that are not
-    loaded.
+    """Returns the files of unloaded user modules that the loaded ones import, directly or transitively.
 
     Args:
-        places: the folders from which users' modules are imported.
+        places: the directories from which user modules are imported.
     """
     loaded = [getattr(module, "__file__", None) for module in list(sys.modules.values())]
     files = dict.fromkeys([file for file in loaded if type(file) is str and file.endswith(".py")])
@@ -34,45 +34,51 @@ def imported_later(places: Sequence[str]) -> list[str]:
 
 
 def imported_by(start: Sequence[str], places: Sequence[str]) -> list[str]:
-    """Returns the further files of the user's that some files import, or these in their turn."""
-    own = list(start)
-    files = dict.fromkeys(start)
-    found = list[str]()
-    seen = dict[tuple[str, str], None]()
-    for at in range(FILES_MAX):
-        if at == len(own):
+    """Returns the other user files that the files in ``start`` import, directly or transitively.
+
+    ``places`` are the directories from which user modules are imported.
+    """
+    queue = list(start)
+    seen_files = dict.fromkeys(start)
+    imported_files = list[str]()
+    seen_imports = dict[tuple[str, str], None]()
+    for index in range(FILES_MAX):
+        if index == len(queue):
             break
-        for folders, name in _imports(own[at], places):
-            if not folders or (folders[0], name) in seen:
+        for folders, name in _imports(queue[index], places):
+            if not folders or (folders[0], name) in seen_imports:
                 continue
-            seen[folders[0], name] = None
-            new = [file for file in _files_of(name, folders) if file not in files and not is_installed(file)]
-            files.update(dict.fromkeys(new))
-            own += new
-            found += new
-    return found
+            seen_imports[folders[0], name] = None
+            new_files = [file for file in _files_of(name, folders) if file not in seen_files and not is_installed(file)]
+            seen_files.update(dict.fromkeys(new_files))
+            queue += new_files
+            imported_files += new_files
+    return imported_files
 
 
 def imported_names(path: str) -> list[str]:
-    """Returns the names that a file imports anywhere, except relative ones and those of Python's own modules."""
+    """Returns the names that a file imports anywhere, except relative imports and the standard library."""
     return [name for folders, name in _imports(path, ()) if not folders]
 
 
 def _imports(path: str, places: Sequence[str]) -> Iterator[tuple[Sequence[str], str]]:
-    """Yields the modules that a file may import: the folders in which they may be, and their names there."""
+    """Yields the search directories and the dotted name of each import in a file, except the standard library.
+
+    An absolute import is searched in ``places``.
+    """
     try:
-        with warnings.catch_warnings():  # who imports the file hears of them
+        with warnings.catch_warnings():  # a real import of the file will show them
             warnings.simplefilter("ignore")
             tree = ast.parse(read_source(os.fsencode(path)))
-    except (InputError, SyntaxError, ValueError, RecursionError):  # it is gone, or nobody can import it
+    except (InputError, SyntaxError, ValueError, RecursionError):  # the file is missing, or cannot be imported anyway
         return
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
             names = [alias.name for alias in node.names]
             level = 0
         elif isinstance(node, ast.ImportFrom):
-            start = f"{node.module}." if node.module else ""
-            names = [f"{start}{alias.name}" for alias in node.names]
+            prefix = f"{node.module}." if node.module else ""
+            names = [f"{prefix}{alias.name}" for alias in node.names]
             level = node.level
         else:
             continue
@@ -83,14 +89,15 @@ def _imports(path: str, places: Sequence[str]) -> Iterator[tuple[Sequence[str], 
 
 
 def _files_of(name: str, folders: Sequence[str]) -> list[str]:
-    """Returns the files that an import of a module loads, from the first folder that has some."""
+    """Returns the files of a module and its parent packages, from the first directory that has any of them."""
     for folder in folders:
-        at = os.path.normpath(folder)
+        path = os.path.normpath(folder)
         files = list[str]()
         for part in name.split("."):
-            at = os.path.join(at, part)
-            files += [file for file in (f"{at}.py", os.path.join(at, "__init__.py")) if os.path.isfile(file)][-1:]
-            if not os.path.isdir(at):
+            path = os.path.join(path, part)
+            # A package takes precedence over a module of the same name.
+            files += [file for file in (f"{path}.py", os.path.join(path, "__init__.py")) if os.path.isfile(file)][-1:]
+            if not os.path.isdir(path):
                 break
         if files:
             return files

@@ -1,7 +1,7 @@
-"""Keeps the definitions of a job (:mod:`mrcore.engine.udf.definitions`) in a process, from task to task.
+"""Caches the definitions of a job (:mod:`mrcore.engine.udf.definitions`) in a process, across tasks.
 
-The next job starts from the program's values again, even if these look unchanged: the program may have emptied a cache
-or reset a global that only workers had filled, and no comparison would show that.
+The next job reloads the driver's values even if they appear unchanged. The driver may have cleared a cache or reset a
+global that only workers had filled, which no comparison would detect.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from typing import Protocol
 
     class InitialState(Protocol):
-        """What a ``teardown`` reaches, as it was before a task; see :mod:`mrcore.engine.python.task_globals`."""
+        """A pre-task snapshot of the globals that a ``teardown`` uses (:mod:`mrcore.engine.python.task_globals`)."""
 
         teardown: Any
 
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 
 
 class LoadedDefinitions:
-    """What one process has loaded for one job.
+    """The classes, functions and globals that this process has loaded for one job.
 
     Attributes:
-        digest: of what was loaded; empty: nothing was.
-        initial_states: of the classes with a ``teardown``, whose tasks have run since the last :meth:`reset`.
+        digest: the digest of the loaded definitions, or empty if they must be loaded.
+        initial_states: a snapshot for each class with a ``teardown`` that has run a task since the last :meth:`reset`.
     """
 
     def __init__(self) -> None:
@@ -41,37 +41,37 @@ class LoadedDefinitions:
         self._phase = ""
 
     def load(self, pickled: bytes) -> None:
-        """Loads :attr:`mrcore.engine.udf.definitions.Definitions.pickled`. Raises what unpickling raises."""
+        """Loads :attr:`mrcore.engine.udf.definitions.Definitions.pickled`. Unpickling errors propagate."""
         if pickled:
             unpickler = pickle.Unpickler(io.BytesIO(pickled))
             self._values = [*unpickler.load(), *unpickler.load()]
             keep_main()
 
     def load_program(self, pickled: bytes) -> Any:
-        """Returns a new copy of a program, which uses the definitions. Raises what unpickling raises."""
+        """Unpickles a fresh copy of a program, linked to the loaded definitions. Unpickling errors propagate."""
         return _ProgramUnpickler(pickled, self._values).load()
 
     def begin_task(self, phase: str) -> None:
-        """Resets the globals if a ``teardown`` would find the counts of the other phase in them.
+        """Resets the globals when the phase changes, if a ``teardown`` would emit values left by the other phase.
 
-        A combiner, for example, still runs after the ``teardown`` of its map task.
+        For example, a combiner can leave such values, because it still runs after the ``teardown`` of its map task.
         """
         if phase != self._phase and any(state.would_be_emitted() for state in self.initial_states.values()):
             self.reset()
         self._phase = phase
 
     def reset(self) -> None:
-        """Undoes what tasks have stored in the globals; see :mod:`mrcore.engine.python.task_globals`."""
+        """Undoes the changes that tasks have made to globals; see :mod:`mrcore.engine.python.task_globals`."""
         while self.initial_states:
-            self.initial_states.popitem()[1].restore()  # the oldest last
+            self.initial_states.popitem()[1].restore()  # restore the oldest snapshot last
         self.load_again()
 
     def load_again(self) -> None:
-        """Has the next task load the definitions again, which resets the globals of a script, but of no module."""
+        """Makes the next task reload the definitions. This resets a script's globals, but not those of modules."""
         self.digest = b""
 
     def forget(self) -> None:
-        """Drops the definitions, with all that functions have stored in them."""
+        """Drops the definitions, including any state that user functions have stored in them."""
         self.digest = b""
         self._values = []
         self.initial_states = {}
@@ -79,7 +79,7 @@ class LoadedDefinitions:
 
 
 def definition_at(number: int) -> object:
-    """Stands in a program's pickle for the definition with this number; :class:`_ProgramUnpickler` replaces it."""
+    """A placeholder in pickles for the definition with this number. :class:`_ProgramUnpickler` resolves it."""
     raise pickle.UnpicklingError(f"definition {number} is not loaded")
 
 

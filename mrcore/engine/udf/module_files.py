@@ -1,14 +1,14 @@
-"""Checks the files of users' modules: if a worker's file differs from the program's, the job fails and names the file.
+"""Verifies user modules: if a worker's file differs from the driver's, the job fails with the file's name.
 
-:func:`checks_of_modules` returns the checksum of each file that the program has loaded. The checksums travel with the
-functions of each stage. A worker loads users' modules through :class:`ModuleFinder`, which compares the files.
+:func:`checks_of_modules` returns the checksum of each file that the driver has loaded. The checksums are sent with the
+functions of each stage. A worker loads user modules through :class:`ModuleFinder`, which compares them.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-import traceback  # noqa: F401  # for errors of users' functions, which may leave no descriptor to import it with
+import traceback  # noqa: F401  # preloaded, because a failing user function may have used up all file descriptors
 from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 
 from xxhash import xxh3_128_hexdigest
@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 
 
 class ModuleFinder:
-    """Finds users' modules as Python does, and checks the bytes of each one that is loaded.
+    """An import finder that locates user modules as usual, and verifies the checksum of each file on loading.
 
     Attributes:
-        expected: the XXH3-128 that each file must have, by path; a file that is not listed may have any.
+        expected: the required XXH3-128 of each file, by path. Files that are not listed are accepted.
     """
 
     def __init__(self) -> None:
@@ -38,7 +38,7 @@ class ModuleFinder:
     def find_spec(
         self, name: str, path: Sequence[str] | None = None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Finds a module, as any finder on ``sys.meta_path`` does."""
+        """Returns a module's spec, with a verifying loader if it is a user source file, or None if it is not found."""
         spec = PathFinder.find_spec(name, path, target)
         if spec is None or type(spec.loader) is not SourceFileLoader or is_installed(spec.origin):
             return spec
@@ -67,54 +67,54 @@ class _Loader(SourceFileLoader):
 
 
 def module_finder() -> ModuleFinder:
-    """Returns the finder of this process; the first call makes it, and puts it before Python's own."""
+    """Returns this process's :class:`ModuleFinder`. The first call installs it ahead of Python's ``PathFinder``."""
     for finder in sys.meta_path:
         if isinstance(finder, ModuleFinder):
             return finder
-    made = ModuleFinder()
-    places = [index for index, finder in enumerate(sys.meta_path) if finder is PathFinder]
-    sys.meta_path.insert(places[0] if places else len(sys.meta_path), made)
-    return made
+    new_finder = ModuleFinder()
+    path_finder_indices = [index for index, finder in enumerate(sys.meta_path) if finder is PathFinder]
+    sys.meta_path.insert(path_finder_indices[0] if path_finder_indices else len(sys.meta_path), new_finder)
+    return new_finder
 
 
 def expect(checks: Mapping[str, str]) -> None:
-    """Makes this process refuse files with other checksums, if it has a :class:`ModuleFinder`, as workers do."""
+    """Sets the checksums that user modules must have, if this process has a :class:`ModuleFinder`, as workers do."""
     for finder in sys.meta_path:
         if isinstance(finder, ModuleFinder):
             finder.expected = checks
 
 
 _installed: dict[str, None] = {}
-"""Files of modules that :func:`checks_of_modules` has found to be no user's, because a program may have a thousand."""
+"""Caches the module files known not to be user source, because a program may have loaded a thousand of them."""
 
 
 def checks_of_modules() -> dict[str, str]:
-    """Returns the XXH3-128 of each file with a user's module in this process, as it was loaded if that is known."""
-    found: dict[str, str] = {}
+    """Returns the XXH3-128 of each loaded user module's file, by path: at load time if known, otherwise now."""
+    checksums: dict[str, str] = {}
     for module in list(sys.modules.values()):
         path = getattr(module, "__file__", None)
-        if type(path) is not str or path in _installed or path in found or module.__name__ == "__main__":
+        if type(path) is not str or path in _installed or path in checksums or module.__name__ == "__main__":
             continue
         loader = getattr(getattr(module, "__spec__", None), "loader", None)
         if not path.endswith(".py") or is_installed(path):
             _installed[path] = None
         elif isinstance(loader, _Loader):
-            found[path] = loader.check
+            checksums[path] = loader.check
         elif isinstance(loader, SourceFileLoader):
             try:
-                found[path] = xxh3_128_hexdigest(read_source(os.fsencode(path)))
+                checksums[path] = xxh3_128_hexdigest(read_source(os.fsencode(path)))
             except InputError:  # the file is gone, so no worker will find it
                 continue
-    return found
+    return checksums
 
 
 def places_of_modules() -> tuple[bytes, ...]:
-    """Returns this process's ``sys.path``, for :func:`find_modules` in another one."""
-    return tuple([os.fsencode(absolute_place(place)) for place in sys.path])  # "": where we are
+    """Returns this process's ``sys.path`` as absolute paths, for :func:`find_modules` in another process."""
+    return tuple([os.fsencode(absolute_place(entry)) for entry in sys.path])  # "" means the working directory
 
 
 def find_modules(places: tuple[bytes, ...]) -> None:
-    """Has this process import the modules that the caller's process would; no places: as it is."""
-    found = [os.fsdecode(place) for place in places]
-    if found and found not in (sys.path, [absolute_place(place) for place in sys.path]):
-        sys.path[:] = found
+    """Replaces ``sys.path`` with the driver's, given as ``places``. Does nothing if that is empty or equivalent."""
+    new_path = [os.fsdecode(entry) for entry in places]
+    if new_path and new_path not in (sys.path, [absolute_place(entry) for entry in sys.path]):
+        sys.path[:] = new_path
