@@ -289,9 +289,10 @@ def _function_parts(function: types.FunctionType, module: str) -> Any:
 def function_state(function: types.FunctionType) -> tuple[dict[str, Any], dict[str, Any]]:
     """Returns a function's ``__dict__``, and its special attributes other than its code, globals and closure."""
     names = ("__defaults__", "__kwdefaults__", "__qualname__", "__doc__", "__module__")
-    return vars(function), {name: getattr(function, name) for name in names} | {
-        "__annotations__": annotations_of(function)
-    }
+    instance_attributes = vars(function)
+    special_attributes = {name: getattr(function, name) for name in names}
+    special_attributes["__annotations__"] = annotations_of(function)
+    return instance_attributes, special_attributes
 
 
 def _with_evaluated_annotations(function: types.FunctionType) -> types.FunctionType:

@@ -257,7 +257,11 @@ class CanonicalHasher:
         for column, is_flat in zip(columns, are_flat, strict=True):
             if is_flat:
                 self._bulk(column)
-        self.push([part for column, is_flat in zip(columns, are_flat, strict=True) if not is_flat for part in column])
+        nested_items: list[Any] = []
+        for column, is_flat in zip(columns, are_flat, strict=True):
+            if not is_flat:
+                nested_items += column
+        self.push(nested_items)
 
     def _set(self, value: Collection[Any]) -> None:
         """Starts hashing a set or frozenset, with a separate digest per member so that their order is irrelevant."""

@@ -25,10 +25,10 @@ def enum_parts(kind: Any) -> Any:
     class_attributes = {
         name: value for name, value in vars(kind).items() if name not in _MADE_ANEW and name not in kind.__members__
     }
-    member_attributes = {
-        name: {key: value for key, value in getattr(member, "__dict__", {}).items() if key not in _MEMBER_MADE_ANEW}
-        for name, member in kind.__members__.items()
-    }
+    member_attributes: dict[str, dict[str, Any]] = {}
+    for name, member in kind.__members__.items():
+        namespace = getattr(member, "__dict__", {})
+        member_attributes[name] = {key: value for key, value in namespace.items() if key not in _MEMBER_MADE_ANEW}
     options = {"boundary": kind._boundary_} if issubclass(kind, enum.Flag) else {}
     arguments = type(kind), kind.__name__, kind.__qualname__, kind.__module__, kind.__bases__, members, options
     return make_enum, arguments, (class_attributes, member_attributes), None, None, fill_enum

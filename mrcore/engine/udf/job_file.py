@@ -127,11 +127,12 @@ def changes(module: types.ModuleType) -> list[Change]:
     """Returns the attributes of a job module, its classes and its functions that are new or changed since loading."""
     loader = _loader(module)
     snapshots = {} if loader is None else loader.noted
-    return [
-        (holder, name, value)
-        for holder, name, value in _parts(module)
-        if (old := snapshots.get((holder, name))) is None or old.is_other(value)
-    ]
+    changed: list[Change] = []
+    for owner, name, value in _parts(module):
+        snapshot = snapshots.get((owner, name))
+        if snapshot is None or snapshot.is_other(value):
+            changed.append((owner, name, value))
+    return changed
 
 
 def apply(module: types.ModuleType, changed: list[Change]) -> None:
