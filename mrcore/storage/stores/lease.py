@@ -1,11 +1,11 @@
 """The lease on an output prefix, which keeps two jobs from writing there. It needs one primitive: create-only PUT.
 
-The leases of a prefix are ``lease-1``, ``lease-2`` and so on, and only the highest counts. Its holder rewrites it
-every :data:`RENEW_S`. Another job creates the next one if it is marked free, or has not changed for :data:`EXPIRY_S`
-on that job's own clock. Before each step of its commit, a holder checks that the highest lease has its token: the
-number alone is used again after somebody has deleted the prefix.
+The leases of a prefix are the objects ``lease-1``, ``lease-2`` and so on, and only the highest is valid. Its holder
+rewrites it every :data:`RENEW_S`. Another job may create the next lease if the highest is marked free, or has not
+changed for :data:`EXPIRY_S` on that job's own clock. Before each step of its commit, the holder checks that the highest
+lease contains its token. The number alone is not enough, because numbers are reused after the prefix is deleted.
 
-The state of a stream has a :class:`PermanentLease`, which others wait for, and which is never deleted.
+The state of a stream has a :class:`PermanentLease`, which standby processes wait for, and which is never deleted.
 """
 
 from __future__ import annotations
@@ -40,22 +40,27 @@ if TYPE_CHECKING:
 
 RENEW_S = 2.0
 EXPIRY_S = 10.0
-PERMANENT_RENEW_S = 1.5  # Google Cloud Storage takes one write a second to an object
-PERMANENT_EXPIRY_S = 6.0  # shorter than that of a job: a stream waits for it, and loses no work if it is too short
+PERMANENT_RENEW_S = 1.5  # Google Cloud Storage allows one write per second to an object
+# Shorter than a job's expiry: a stream is down while it waits, and a premature expiry loses no work.
+PERMANENT_EXPIRY_S = 6.0
 NAME = r"lease-([1-9][0-9]{0,17})"
 _LOOK_S = 0.5
-_BRIEF_S = 3.0  # how long a renewal or the release of a permanent lease may take
+_BRIEF_S = 3.0  # the timeout for renewing or releasing a permanent lease
 _BYTES_MAX = 1 << 10
-_READS_MAX = 20  # of a lease that its holder renews between the listing and the read
+_READS_MAX = 20  # attempts to read a lease, which its holder may renew between the listing and the read
 
 
 def leases_in(folder: str, objects: Iterable[StoredObject]) -> dict[int, StoredObject]:
-    """Returns the leases among the objects of a folder, by their numbers."""
-    return {int(found[1]): one for one in objects if (found := re.fullmatch(NAME, one.url[len(folder) :]))}
+    """Returns the leases among the objects of a directory, by number."""
+    return {
+        int(match[1]): stored_object
+        for stored_object in objects
+        if (match := re.fullmatch(NAME, stored_object.url[len(folder) :]))
+    }
 
 
 def _read(lease: StoredObject) -> dict[str, object] | None:
-    """Returns the content of a lease; None if it has changed since it was listed."""
+    """Returns the content of a lease, an empty dict if it is invalid, or None if it changed since it was listed."""
     try:
         return dict(json.loads(access.read_small(lease, _BYTES_MAX)))
     except StoreUnavailableError:
@@ -69,74 +74,84 @@ def _read(lease: StoredObject) -> dict[str, object] | None:
 
 
 class Lease:
-    """The lease of one job.
+    """A job's exclusive lease on an output prefix, renewed by a background thread.
 
     Args:
-        folder: the URL of the folder with the leases, with a slash at its end.
-        owner: names the job's local work directory, whose lock the caller holds. An earlier lease of the same owner
-            belongs to a dead process, so nobody has to wait for it.
-        taken: returns the error for a prefix that another job writes.
+        folder: the URL of the directory with the leases, with a trailing slash.
+        owner: identifies the job's local work directory, whose lock the caller holds. An earlier lease of the same
+            owner must belong to a dead process, so there is no need to wait for it.
+        taken: returns the error to raise if another job is writing to the prefix.
     """
 
     def __init__(self, folder: str, owner: str, taken: Callable[[], MrcoreError]) -> None:
         self._folder = folder
         self._owner = owner
         self._taken = taken
-        self.on_lost: Callable[[MrcoreError], None] = lambda error: None  # called by the thread that renews
+        self.on_lost: Callable[[MrcoreError], None] = lambda error: None  # called by the renewal thread
         self._token = os.urandom(16).hex()
         self._number = 0
         self._renewals = 0
-        self._has_stale_holder = False  # an earlier holder may wake up, and has to find a higher lease then
+        self._has_stale_holder = False  # the holder of an expired lease may resume, and must then find a higher lease
         self._stop = threading.Event()
         self._lock = threading.Lock()
-        self._own: StoredObject | None = None  # the last version in which the token was found
+        self._own: StoredObject | None = None  # the last version of the lease that was seen to have this token
 
     def claim(self, dead_owner: str) -> None:
-        """Takes the lease, and checks that the store honours the condition. Call :meth:`release` even if it fails.
+        """Acquires the lease, and checks that the store enforces create-only writes.
+
+        Call :meth:`release` even if this fails.
 
         Args:
-            dead_owner: the owner of the work that the local directory had; empty: there was none.
+            dead_owner: the previous owner of the local work directory, or an empty string if there was none.
 
         Raises:
-            OutputExistsError: another job has it, or the store ignores the condition.
+            OutputExistsError: another job holds the lease, or the store ignores conditional writes.
         """
-        before = self._leases()
-        if before:
-            self._await_end(before[max(before)], dead_owner)
-        # an interrupted request may still create it
-        number = max(before, default=0) + 1
+        earlier_leases = self._leases()
+        if earlier_leases:
+            self._await_end(earlier_leases[max(earlier_leases)], dead_owner)
+        # Store the number first, because an interrupted request may still create the lease.
+        number = max(earlier_leases, default=0) + 1
         self._number = number
         if not access.put_new(self._url(number), self._content()):
             self._number = 0
             raise self._taken()
+        # A second create-only write, with other content, must fail.
         if not settings_of(self._folder)[1].only_writer and access.put_new(self._url(number), self._content()):
             self._withdraw()
-            what = f"the store ignores conditional writes, so two jobs could mix their parts: {shown(self._folder)}"
+            problem = f"the store ignores conditional writes, so two jobs could mix their parts: {shown(self._folder)}"
             argument = access.store_argument(self._folder)
-            how = f"if no other job writes there, add {argument},only_writer (only_writer=True)"
-            raise OutputExistsError(f"{what}: {how}")
-        if any(one != before.get(at) for at, one in self._leases().items() if at != number):
+            remedy = f"if no other job writes there, add {argument},only_writer (only_writer=True)"
+            raise OutputExistsError(f"{problem}: {remedy}")
+        # Back off if another job has created or renewed a lease meanwhile.
+        if any(
+            lease != earlier_leases.get(lease_number)
+            for lease_number, lease in self._leases().items()
+            if lease_number != number
+        ):
             self._withdraw()
             raise self._taken()
         start_thread(self._renew)
 
     def _withdraw(self) -> None:
+        """Deletes this job's own lease object."""
         number = self._number
         self._number = 0
         access.delete([self._url(number)])
 
     def _await_end(self, lease: StoredObject, dead_owner: str) -> None:
+        """Waits for another job's lease to expire, unless it is free or its owner is dead. Raises if it is renewed."""
         if (content := _read(lease)) is None:
             raise self._taken()
         self._has_stale_holder = bool(content.get("has_stale_holder"))
         if content.get("is_free") or (dead_owner and content.get("owner") == dead_owner):
             return
         began = time.monotonic()
-        is_told = False
-        while (waited := time.monotonic() - began) < EXPIRY_S:
-            if waited > 2 * RENEW_S and not is_told:
+        has_notified = False
+        while (waited_s := time.monotonic() - began) < EXPIRY_S:
+            if waited_s > 2 * RENEW_S and not has_notified:
                 note(f"waiting for the lease of an interrupted job to expire: {shown(lease.url)}")
-                is_told = True
+                has_notified = True
             time.sleep(_LOOK_S)
             if access.head(lease.url, writes=True) != lease:
                 raise self._taken()
@@ -161,14 +176,15 @@ class Lease:
 
     def lost(self) -> OutputExistsError:
         """Returns the error for a lease that is no longer held."""
-        what = f"another job has taken over the output, or it was deleted: {shown(self._folder.rsplit('/', 2)[0])}"
-        error = OutputExistsError(f"{what}: wait for that job's result, or run this one again")
+        problem = f"another job has taken over the output, or it was deleted: {shown(self._folder.rsplit('/', 2)[0])}"
+        error = OutputExistsError(f"{problem}: wait for that job's result, or run this one again")
         error._is_fenced = True
         return error
 
     def _renew(self) -> None:
+        """Renews the lease periodically until stopped, and calls ``on_lost`` if another job has taken over."""
         while not self._stop.wait(RENEW_S):
-            with contextlib.suppress(MrcoreError), self._lock:  # the commit finds out what is wrong
+            with contextlib.suppress(MrcoreError), self._lock:  # the commit will report a lasting error
                 is_held = self.is_held()
                 if self._stop.is_set():
                     return
@@ -179,7 +195,7 @@ class Lease:
 
     @property
     def number(self) -> int:
-        """That of the lease that this process has taken."""
+        """The number of the lease that this process has acquired."""
         return self._number
 
     @property
@@ -188,25 +204,25 @@ class Lease:
         return self._number == 1
 
     def stop(self) -> None:
-        """Renews the lease no more."""
+        """Stops renewing the lease."""
         self._stop.set()
 
     def release(self, *, removes: bool) -> None:
-        """Marks the lease free and removes the earlier ones, if this job has it.
+        """Marks the lease as free and deletes the earlier leases, if this job holds it.
 
         Args:
-            removes: remove the leases instead, unless an earlier holder may still look for them.
+            removes: whether to delete this lease too. It is kept if an expired holder may still check for it.
         """
         self._stop.set()
         if not self._number:
             return
-        with self._lock:  # a renewal that came later would take the lease again
+        with self._lock:  # a later renewal would undo the release
             leases = self._leases()
             number = self._number
             if max(leases, default=0) > number:
                 self._withdraw()
             elif self.is_held():
-                access.delete([one.url for at, one in leases.items() if at < number])
+                access.delete([lease.url for lease_number, lease in leases.items() if lease_number < number])
                 if removes and not self._has_stale_holder:
                     access.delete([self._url(number)])
                 else:
@@ -220,6 +236,7 @@ class Lease:
         return f"{self._folder}lease-{number}"
 
     def _content(self, *, is_free: bool = False) -> bytes:
+        """Returns the JSON for a lease object. A counter makes it differ on every call."""
         self._renewals += 1
         return json.dumps(
             {
@@ -233,15 +250,15 @@ class Lease:
 
 
 class Turn(enum.Enum):
-    """What an attempt to take a :class:`PermanentLease` has found."""
+    """The result of an attempt to acquire a :class:`PermanentLease`."""
 
     TAKEN = enum.auto()
     ALIVE = enum.auto()  # another process has renewed or taken the lease since the last attempt
-    SILENT = enum.auto()  # another process has it, and may be dead
+    SILENT = enum.auto()  # another process holds it but has not renewed it, and may be dead
 
 
 def last_lease(folder: str) -> tuple[int, dict[str, object]]:
-    """Returns the number and the content of the highest lease in a folder; 0 and nothing if there is none."""
+    """Returns the number and content of the highest lease in a directory, or ``(0, {})`` if there is none."""
     leases = leases_in(folder, access.list_folder(folder, deep=False, writes=True))
     number = max(leases, default=0)
     return number, (_content_at(f"{folder}lease-{number}") or {} if number else {})
@@ -250,23 +267,23 @@ def last_lease(folder: str) -> tuple[int, dict[str, object]]:
 def _content_at(url: str) -> dict[str, object] | None:
     """Returns the content of a lease that its holder may be renewing; None if there is no such lease."""
     for _ in range(_READS_MAX):
-        if (found := access.head(url, writes=True)) is None:
+        if (lease := access.head(url, writes=True)) is None:
             return None
-        if (content := _read(found)) is not None:
+        if (content := _read(lease)) is not None:
             return content
     raise OutputUnavailableError(f"cannot read a lease, which keeps changing: {shown(url)}: try again")
 
 
 class PermanentLease(Lease):
-    """A lease of a series in which none is ever deleted. So it is the highest as long as the next one does not exist.
+    """A lease in a series from which nothing is deleted, so it is the highest unless the next number exists.
 
-    Expiry only decides when another process tries. Safety comes from :meth:`is_last`, and needs no clock.
+    Expiry only decides when another process tries to take over. Safety comes from :meth:`is_last`, and needs no clock.
 
     Args:
-        owner: any text, for those who wait.
+        owner: a description of the holder, for the processes that wait for the lease.
 
     Attributes:
-        is_lost: whether this process has learned that it has a successor.
+        is_lost: whether this process has detected that another one took over.
     """
 
     def __init__(self, folder: str, owner: str) -> None:
@@ -275,41 +292,42 @@ class PermanentLease(Lease):
         self._seen_s = 0.0
         self._silent_s = 0.0
         self._renewed_s = -math.inf
-        self._failure: MrcoreError | None = None  # of the last renewal
-        self._renewed = threading.Event()  # is set after each attempt
+        self._failure: MrcoreError | None = None  # the error of the last renewal
+        self._renewed = threading.Event()  # set after each renewal attempt
         self.is_lost = False
 
     @property
     def token(self) -> str:
-        """Tells this process from all other holders."""
+        """The random ID that distinguishes this process from all other holders."""
         return self._token
 
     @property
     def seen_owner(self) -> str:
-        """The owner of the lease that the last attempt has found."""
+        """The owner of the lease seen by the last attempt to claim it."""
         return "" if self._seen is None else str(self._seen[1].get("owner", ""))
 
     def try_to_claim(self) -> Turn:
-        """Takes the next lease if the last is free or has expired. Call :meth:`give_back` even if it fails."""
-        before = self._seen
+        """Tries to acquire the next lease if the last is free or expired. Call :meth:`give_back` even on failure."""
+        previous = self._seen
         self._seen = self._look()
         number, content = self._seen
         now_s = _now_s()
-        if content.get("token") == self._token:  # the answer to an earlier attempt was lost
+        if content.get("token") == self._token:  # the response to an earlier attempt was lost
             return self._begin(number)
-        # Time in which the store did not answer does not count: the holder could not renew then.
+        # A store outage does not count toward expiry, because the holder could not renew during it.
         watched_s = min(now_s - self._seen_s, PERMANENT_RENEW_S)
-        self._silent_s = self._silent_s + watched_s if self._seen == before else 0.0
+        self._silent_s = self._silent_s + watched_s if self._seen == previous else 0.0
         self._seen_s = now_s
         if number and not content.get("is_free") and self._silent_s < PERMANENT_EXPIRY_S:
-            return Turn.SILENT if before in (None, self._seen) else Turn.ALIVE
+            return Turn.SILENT if previous in (None, self._seen) else Turn.ALIVE
         self._number = number + 1  # an interrupted request may still create it
         if access.put_new(self._url(number + 1), self._content(), is_fence=True):
             self._renewed_s = now_s
             return self._begin(number + 1)
-        return Turn.SILENT  # the next attempt finds out whose it is
+        return Turn.SILENT  # the next attempt determines who holds it
 
     def _look(self) -> tuple[int, dict[str, object]]:
+        """Returns the number and content of the highest lease, without a listing if the number is unchanged."""
         number = 0 if self._seen is None else self._seen[0]
         is_last = number and access.head(self._url(number + 1), writes=True) is None
         content = _content_at(self._url(number)) if is_last else None
@@ -322,7 +340,7 @@ class PermanentLease(Lease):
 
     @property
     def is_fresh(self) -> bool:
-        """Whether the lease was renewed so recently that nobody can have found it expired."""
+        """Whether the lease was renewed so recently that no other process can consider it expired."""
         return not self.is_lost and _now_s() - self._renewed_s < 0.8 * PERMANENT_EXPIRY_S
 
     def is_last(self) -> bool:
@@ -334,10 +352,10 @@ class PermanentLease(Lease):
         """
         if not self.is_fresh and not self.is_lost:
             self._renewed.clear()
-            self._renewed.wait(_LOOK_S)  # a process that was suspended renews it just now
+            self._renewed.wait(_LOOK_S)  # after a suspension, give the renewal thread time to catch up
         if not self.is_fresh and not self.is_lost:
-            what = f"cannot renew the lease: {shown(self._url(self._number))}: check the store and the network"
-            raise self._failure or OutputUnavailableError(what)
+            message = f"cannot renew the lease: {shown(self._url(self._number))}: check the store and the network"
+            raise self._failure or OutputUnavailableError(message)
         if not self.is_lost and access.head(self._url(self._number + 1), writes=True) is not None:
             self.is_lost = True
         return not self.is_lost
@@ -349,14 +367,15 @@ class PermanentLease(Lease):
         return is_own and access.head(self._url(self._number + 1), writes=True) is None
 
     def is_superseded(self) -> bool:
-        """Returns whether the lease is lost; False if the store does not say so at once."""
+        """Returns whether another process has taken over, or False if the store does not confirm that promptly."""
         with contextlib.suppress(MrcoreError):
             return self.is_lost or _briefly(self.is_held) is False
         return False
 
     def _renew(self) -> None:
+        """Renews the lease periodically until it is lost or stopped, and more often while it is not fresh."""
         while not self.is_lost and not self._stop.wait(PERMANENT_RENEW_S / (1 if self.is_fresh else 8)):
-            # A store would repeat the requests with pauses that grow beyond the expiry. A new attempt has none yet.
+            # Limit each attempt: the store's retry backoff would grow beyond the expiry, and a new attempt resets it.
             try:
                 with self._lock:
                     _briefly(self._renew_once)
@@ -377,7 +396,7 @@ class PermanentLease(Lease):
         """Marks the lease free if this process has it. If the store does not answer, the lease expires instead."""
 
         def mark_free() -> None:
-            with self._lock:  # a renewal that came later would take the lease again, until it expires
+            with self._lock:  # a later renewal would undo the release until the lease expires
                 if self.is_held():
                     access.put(self._url(self._number), self._content(is_free=True))
 
@@ -388,7 +407,7 @@ class PermanentLease(Lease):
 
 
 def _briefly(call: Callable[[], bool | None]) -> bool | None:
-    """Returns the result of a function that makes requests; None if it takes long."""
+    """Returns the result of a function that makes store requests, or None if it exceeds ``_BRIEF_S`` seconds."""
     request = Request(call)
     try:
         return request.result() if request.wait(_BRIEF_S) else None
@@ -397,5 +416,5 @@ def _briefly(call: Callable[[], bool | None]) -> bool | None:
 
 
 def _now_s() -> float:
-    """Unlike the monotonic clock, this one goes on while the machine sleeps."""
+    """Returns the seconds since boot. Unlike the monotonic clock, this includes time spent suspended."""
     return time.clock_gettime(time.CLOCK_BOOTTIME)

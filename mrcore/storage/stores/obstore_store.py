@@ -1,7 +1,7 @@
-"""A bucket or a container through obstore, with mrcore's retries and with errors that have no secrets.
+"""Accesses a bucket or container through obstore, with mrcore's retries and with errors that hide secrets.
 
-obstore makes one try of each request, and :mod:`mrcore.storage.stores.retries` repeats it. Only the pages of a listing
-and the parts of an upload cannot be repeated from outside, so obstore retries those a few times itself.
+obstore tries each request once, and :mod:`mrcore.storage.stores.retries` retries it. The pages of a listing and the
+parts of an upload cannot be retried from outside, so obstore retries those a few times itself.
 """
 
 from __future__ import annotations
@@ -52,36 +52,36 @@ if TYPE_CHECKING:
 
     from mrcore.storage.stores.http_client import Response
 
-PAGE = 1000  # keys in an answer to a listing
-INNER_RETRIES = 5  # of a page or a part
+PAGE = 1000  # keys per page of a listing
+INNER_RETRIES = 5  # obstore's own retries of a listing page or an upload part
 _SIGNED_FOR = datetime.timedelta(minutes=15)
 
 _requests_in = 0  # the process that has started obstore's threads
 
 
 class OddHeaderError(OSError):
-    """obstore has refused an answer for a header that mrcore does not need."""
+    """obstore rejected a response because of an invalid header that mrcore does not need."""
 
 
 class ObstoreStore(Store):
-    """The base of the stores over obstore. Subclasses complete :attr:`config`, and then call :meth:`connect`.
+    """The base class of obstore-based stores. Subclasses fill in :attr:`config`, and then call :meth:`connect`.
 
     Attributes:
-        options: those of the user that are neither for connections nor for retries.
-        read_headers: further headers for reading an object.
+        options: the user's options, except those for connections and retries.
+        read_headers: extra headers for reading an object.
     """
 
     kind: Any  # obstore's class
     config: dict[str, Any]
-    provider: Any = None  # of credentials
+    provider: Any = None  # the credential provider
     read_headers: Mapping[str, str] = {}
     _retries: retries.RetryPolicy
 
     def __init__(self, root: str, settings: StoreSettings) -> None:
         global _requests_in
         if _requests_in not in (0, os.getpid()):  # every request would hang
-            what = f"cannot use {shown(root)} in a process that was forked after a request to a store"
-            raise UsageError(f"{what}: start it with the method 'spawn' or 'forkserver'")
+            problem = f"cannot use {shown(root)} in a process that was forked after a request to a store"
+            raise UsageError(f"{problem}: start it with the method 'spawn' or 'forkserver'")
         _requests_in = os.getpid()
         self.root = root
         options = dict(settings.options)
@@ -91,7 +91,7 @@ class ObstoreStore(Store):
         self.options = {name: str(value) if type(value) is int else value for name, value in options.items()}
 
     def connect(self, settings: StoreSettings, endpoint: str | None) -> None:
-        """Makes the client."""
+        """Validates the endpoint and creates the obstore client."""
         if endpoint is not None:
             check_endpoint(endpoint)
         self.endpoint = endpoint
@@ -104,6 +104,7 @@ class ObstoreStore(Store):
         self._store = self._make()
 
     def _make(self, *, inner_retries: int = 0, **changed_options: Any) -> Any:
+        """Returns a new obstore client, with the given number of internal retries and overridden client options."""
         options = self._client_options | changed_options
         options |= {name: f"{round(1000 * options[name])}ms" for name in client_options.TIMEOUTS}
         if self._retries.retries_max is not None:
@@ -115,22 +116,25 @@ class ObstoreStore(Store):
         arguments = {"config": self.config, "client_options": options, "retry_config": retry_config}
         bucket = bucket_of(self.root)
         with self._errors():
-            if "@" in bucket:  # Hadoop's form for Azure, which obstore knows under one of its schemes
+            if "@" in bucket:  # Hadoop's form for Azure, which obstore parses as an abfss:// URL
                 return self.kind.from_url(f"abfss://{bucket}", **arguments)
             return self.kind(bucket, credential_provider=self.provider, **arguments)
 
     @functools.cached_property
     def _for_reading(self) -> Any:
+        """The client for reads, which also sends ``read_headers``."""
         if not self.read_headers:
             return self._store
         return self._make(default_headers={**self.read_headers, **self._client_options.get("default_headers", {})})
 
     @functools.cached_property
     def _for_listing(self) -> Any:
+        """The client for listings, which retries single pages itself."""
         return self._make(inner_retries=INNER_RETRIES)
 
     @functools.cached_property
     def _for_assembling(self) -> Any:
+        """The client for copies and multipart uploads, with internal retries and a longer default read timeout."""
         if self._has_own_read_timeout:
             return self._make(inner_retries=INNER_RETRIES)
         return self._make(inner_retries=INNER_RETRIES, read_timeout=client_options.ASSEMBLY_TIMEOUT_S)
@@ -138,7 +142,7 @@ class ObstoreStore(Store):
     # ---- reading --------------------------------------------------------------------------------
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`."""
+        """Yields the objects under ``prefix``: recursively if ``deep``, and otherwise with the subdirectories."""
         with self._errors():
             if deep:
                 for page in obstore.list(self._for_listing, prefix, chunk_size=PAGE):
@@ -149,7 +153,7 @@ class ObstoreStore(Store):
         yield from [ObjectInfo(f"{folder}/") for folder in level["common_prefixes"]]
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
+        """Returns an object's size and version, or None if it does not exist."""
         with contextlib.suppress(FileNotFoundError):
             with contextlib.suppress(OddHeaderError), self._errors():
                 return _info_of(obstore.head(self._for_reading, key))
@@ -158,11 +162,11 @@ class ObstoreStore(Store):
         return None
 
     def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
-        """See :meth:`mrcore.Store.read`."""
+        """Returns the bytes ``[start, stop)`` of a version of an object."""
         return self.read_into(key, version, start, memoryview(bytearray(stop - start)))
 
     def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
-        """See :meth:`mrcore.Store.read_into`."""
+        """Fills ``buffer`` with the bytes at ``start`` of a version of an object, and returns them."""
         stop = start + len(buffer)
         try:
             return self._get(key, version, buffer, {"range": (start, stop)})
@@ -180,6 +184,7 @@ class ObstoreStore(Store):
             )
 
     def _get(self, key: str, version: str, buffer: memoryview, options: dict[str, Any]) -> Buffer:
+        """Reads an object into ``buffer`` and returns the filled part. Raises InputError if the version changed."""
         if not version.startswith((MODIFIED, UNVERSIONED, "W/")):
             options["if_match"] = f'"{version}"'
         try:
@@ -198,12 +203,12 @@ class ObstoreStore(Store):
             raise InputError("it was replaced") from None
 
     def _get_directly(self, key: str, headers: Mapping[str, str]) -> Response:
-        """Sends a GET past obstore, for an object with a header that obstore refuses."""
+        """Sends a GET without obstore and returns the response, for an object with a header that obstore rejects."""
         try:
             url = self.unsigned_url(key) or obstore.sign(self._store, "GET", key, _SIGNED_FOR)
         except (exceptions.BaseError, NotImplementedError):
-            what = "it has a header that is not ASCII, and reading it needs credentials that can sign a URL"
-            raise OSError(f"{what}: correct its metadata, such as Content-Disposition") from None
+            problem = "it has a header that is not ASCII, and reading it needs credentials that can sign a URL"
+            raise OSError(f"{problem}: correct its metadata, such as Content-Disposition") from None
         return get_checked(self._direct_client, url, {**self.read_headers, **headers})
 
     @functools.cached_property
@@ -211,13 +216,13 @@ class ObstoreStore(Store):
         return HttpClient(self._client_options, self._address)
 
     def unsigned_url(self, key: str) -> str:
-        """Returns the URL of an object if it can be read without a signature; else an empty one."""
+        """Returns the URL of an object if it can be read without a signature, or else an empty string."""
         return ""
 
     # ---- writing --------------------------------------------------------------------------------
 
     def put(self, key: str, file: BinaryIO) -> None:
-        """See :meth:`mrcore.Store.put`."""
+        """Creates or replaces an object with the bytes of a file, using a multipart upload if it is large."""
         part_bytes = part_bytes_for(file.seek(0, io.SEEK_END))
         file.seek(0)
         if part_bytes is None:
@@ -237,11 +242,11 @@ class ObstoreStore(Store):
         except FileNotFoundError as error:
             if "NoSuchUpload" not in str(error):
                 raise
-            # The answer to its completion may have been lost, and obstore does not tell the parts.
+            # The completion response may have been lost, and obstore does not expose the parts to check that.
             raise retries.TransientError("404 NoSuchUpload", "check that nothing aborts uploads there") from None
 
     def put_new(self, key: str, data: bytes) -> bool:
-        """See :meth:`mrcore.Store.put_new`."""
+        """Atomically creates an object unless it exists, and returns whether it did."""
         try:
             with self._errors():
                 obstore.put(self._store, key, data, mode="create")
@@ -250,12 +255,12 @@ class ObstoreStore(Store):
         return True
 
     def copy(self, key: str, to: str) -> None:
-        """See :meth:`mrcore.Store.copy`."""
+        """Copies an object within the store."""
         with self._errors():
             obstore.copy(self._for_assembling, key, to)
 
     def delete(self, keys: Sequence[str]) -> None:
-        """See :meth:`mrcore.Store.delete`. Only S3 takes absent keys in a batch."""
+        """Deletes objects, ignoring missing ones. Only S3 accepts those in a batch, so a failed batch is split."""
         try:
             with self._errors():
                 obstore.delete(self._store, keys[0] if len(keys) == 1 else [*keys])
@@ -268,20 +273,21 @@ class ObstoreStore(Store):
 
     @contextlib.contextmanager
     def _errors(self) -> Iterator[None]:
-        """Turns obstore's errors into short ones. Their own texts quote signed URLs and the server's answer."""
+        """Converts obstore's errors, whose messages quote signed URLs and the server's response, into short ones."""
         try:
             yield
         except exceptions.UnknownConfigurationKeyError as error:
             name = match[1] if (match := re.search(r"'(\w*)'", str(error))) else ""
-            how = did_you_mean(name, [*StoreSettings._fields, *client_options.NAMES, *retries.OPTIONS])
-            how = how or ": see the options in docs/guides/stores.md"
-            raise UsageError(f"unknown option for {shown(self.root)}: {name}{how}") from None
+            remedy = did_you_mean(name, [*StoreSettings._fields, *client_options.NAMES, *retries.OPTIONS])
+            remedy = remedy or ": see the options in docs/guides/stores.md"
+            raise UsageError(f"unknown option for {shown(self.root)}: {name}{remedy}") from None
         except UsageError:
             raise
         except (exceptions.BaseError, FileNotFoundError, NotImplementedError, ValueError) as error:
             raise self._explained(error) from None
 
     def _explained(self, error: Exception) -> Exception:
+        """Returns the store error that corresponds to an obstore error, without secrets."""
         text = str(error)
         if match := re.search(r"status code: (\d{3})|(Server returned error response)", text):
             status = int(match[1] or 200)
@@ -302,33 +308,36 @@ class ObstoreStore(Store):
             return NoRangesError()
         if re.search("contained non UTF-8 characters|Invalid last modified|non-ASCII characters", text):
             return OddHeaderError("the server has sent an invalid header: try another endpoint")
-        if why := self._final_failure(text):
-            return OSError(why)
+        if message := self._final_failure(text):
+            return OSError(message)
         if "HttpError" in text or "reqwest" in text:
             causes = {"ConnectionRefused": "connection refused", "dns error": "unknown host", "Time": "timed out"}
             details = text.partition("Debug")[2]
-            cause = next((causes[sign] for sign in causes if sign in details), "connection lost")
+            cause = next((causes[keyword] for keyword in causes if keyword in details), "connection lost")
             return no_answer(self._address, cause)
         return OSError(re.sub(r"\?\S+", "", text.partition("\n")[0])[:300])
 
     def _final_failure(self, text: str) -> str:
-        """Returns the reason of a failure without a status that no retry helps against; empty if it is none."""
+        """Returns a message if an obstore error without an HTTP status is not retryable, or else an empty string."""
         if key := re.search(r'Path "(.*?)" contained|parsing segment "(.*?)"', text, re.DOTALL):
-            what = f"unsupported key {shown(key[1] or key[2])!r}, with //, . or .. or a control character"
-            return f"{what}: rename it, or choose a prefix without it"
+            problem = f"unsupported key {shown(key[1] or key[2])!r}, with //, . or .. or a control character"
+            return f"{problem}: rename it, or choose a prefix without it"
         if "Content-Length" in text:
-            return "the server does not tell the size: download it first, or pipe it in with curl"
+            return "the server does not report the size: download it first, or pipe it in with curl"
         if "Invalid Access Key" in text:
             return "the account key is not Base64: copy it again, whole"
         if "InvalidContentType" in text:
             return f"{self._address} does not speak TLS: if that is intended, write the endpoint with http://"
         if "ertificate" in text:
-            return f"the certificate of {self._address} is not trusted: set SSL_CERT_FILE to that of its issuer"
+            return f"the certificate of {self._address} is not trusted: set SSL_CERT_FILE to its issuer's certificate"
         if kind := re.search(r"unknown variant `(\w{1,60})`", text):
-            how = "use the key of a service account, gcloud auth application-default login, or the option bearer_token"
-            return f"Google credentials of the type {kind[1]} are not supported: {how}"
+            remedy = (
+                "use the key of a service account, gcloud auth application-default login, or the option bearer_token"
+            )
+            return f"Google credentials of the type {kind[1]} are not supported: {remedy}"
         asks_for_token = re.search(r"metadata/identity|computeMetadata|oauth2|TokenRequest|AzureCli", text)
-        if asks_for_token and not self._retries.has_answered:  # else there are credentials, and their server is down
+        # After an earlier success, this is an outage of the token server instead.
+        if asks_for_token and not self._retries.has_answered:
             return "no credentials found: set them, or add --store PREFIX,anonymous (anonymous=True) for public data"
         return ""
 

@@ -1,11 +1,11 @@
 """Fetches ranges of objects before they are read.
 
-A request to a store takes tens of milliseconds, and blind read-ahead wastes bytes. So whoever knows what it will read
-announces that, as *groups* of ranges. The groups are read one after the other; the ranges of a group, such as the
-column chunks of a row group, are read at the same time, each from its start to its end. Ranges are fetched in blocks,
-as many at a time as fit into a window of memory. A block is dropped when the reader has moved past it.
+A request to a store takes tens of milliseconds, and blind read-ahead wastes bytes. So a reader announces what it will
+read, as *groups* of ranges. The groups are read one after the other. The ranges of a group, such as the column chunks
+of a row group, are read side by side, each from its start to its end. Ranges are fetched in blocks, as many at a time
+as fit into a memory budget, the *window*. A block is dropped when the reader has moved past it.
 
-An announcement is only a hint: what it lacks is fetched when it is read, and what is never read is dropped.
+An announcement is only a hint: other ranges are fetched on demand, and blocks that are never read are dropped.
 
 Buffers are reused, because ``malloc`` either returns blocks of this size to the system, or keeps several for each
 thread.
@@ -32,15 +32,15 @@ if TYPE_CHECKING:
 
 BLOCK_MIN = 64 << 10
 BLOCK_MAX = 8 << 20
-SAMPLES_BYTES = 16 << 20  # the window of a sampler
-BLOCKS = 5  # in a window at least: the one that is read, and four in flight
-REUSED_MIN = 256 << 10  # bytes of a block whose buffer serves the next one
-BEHIND = 128 << 10  # so far a reader may go back without another request
+SAMPLES_BYTES = 16 << 20  # the read-ahead window for sampling
+BLOCKS = 5  # the minimum number of blocks per window: one being read, and four in flight
+REUSED_MIN = 256 << 10  # buffers of blocks of at least this size are reused
+BEHIND = 128 << 10  # how far a reader may seek backward without a new request
 GAP_MAX = 1 << 10  # ranges of a group that are this close, or within a tenth of their size, share a request
 
 
 class Block:
-    """A part of an announced range."""
+    """A part of an announced range that is fetched with one request."""
 
     __slots__ = ("buffer", "group", "is_passed", "object", "range", "request", "start", "stop")
 
@@ -56,13 +56,13 @@ class Block:
 
 
 class ReadAhead:
-    """The blocks of one announcement, for one thread.
+    """Prefetches groups of object ranges in blocks, within a memory budget. Not thread-safe.
 
     Args:
-        window: bytes that its blocks may hold. Groups of several ranges may exceed it by half.
+        window: the memory budget in bytes. Groups of several ranges may exceed it by half.
 
     Attributes:
-        keeps: whether the blocks that were read go into the cache of the process, because they are samples.
+        keeps: whether blocks that were read go into the process-wide cache, as samples do.
     """
 
     def __init__(self, groups: Iterable[Sequence[Range]], window: int, *, keeps: bool = False) -> None:
@@ -76,41 +76,46 @@ class ReadAhead:
                 self._of_url.setdefault(block.object.url, []).append(block)
         self._held: dict[Block, None] = {}
         self._unread: set[Block] = set()
-        self._spare: list[mmap.mmap] = []  # of dropped blocks; malloc would return them to the system, or hoard them
+        self._spare: list[mmap.mmap] = []  # buffers of dropped blocks, for reuse; malloc would unmap or hoard them
         self._bytes = 0
         self._group = 0
         self._fill()
 
-    def find(self, one: StoredObject, offset: int) -> tuple[int, memoryview] | None:
-        """Returns the start and the bytes of the block with an offset; None if no block has it, or not any more.
+    def find(self, stored_object: StoredObject, offset: int) -> tuple[int, memoryview] | None:
+        """Returns the start and bytes of the block that contains ``offset``, or None if it is unannounced or dropped.
 
-        The bytes are valid until the next call, unless the blocks are kept.
+        This waits for the block, drops the blocks that the reader has passed, and requests further ones. The bytes are
+        valid until the next call, unless ``keeps`` is set.
         """
-        found = self._first(self._held, one, offset) or self._first(self._of_url.get(one.url, ()), one, offset)
-        if found is None:
+        target = self._first(self._held, stored_object, offset) or self._first(
+            self._of_url.get(stored_object.url, ()), stored_object, offset
+        )
+        if target is None:
             return None
-        self._group = found.group
-        for block in list(self._held if found.request else self._of_url[one.url]):
-            is_behind = (block.group, block.range) == (found.group, found.range) and block.stop + BEHIND <= offset
-            if is_behind or block.group < found.group:
+        self._group = target.group
+        for block in list(self._held if target.request else self._of_url[stored_object.url]):
+            is_behind = (block.group, block.range) == (target.group, target.range) and block.stop + BEHIND <= offset
+            if is_behind or block.group < target.group:
                 self._drop(block)
-        if found.request is None:
-            for block in [block for block in self._held if block.group < found.group]:
+        if target.request is None:
+            for block in [block for block in self._held if block.group < target.group]:
                 self._drop(block)
-        request = found.request or self._begin(found)
-        self._unread.discard(found)
+        request = target.request or self._begin(target)
+        self._unread.discard(target)
         self._fill()
         self._spare.clear()
-        return found.start, request.result()
+        return target.start, request.result()
 
-    def _first(self, blocks: Iterable[Block], one: StoredObject, offset: int) -> Block | None:
+    def _first(self, blocks: Iterable[Block], stored_object: StoredObject, offset: int) -> Block | None:
+        """Returns the first block that contains an offset of the object and that the reader has not passed."""
         for block in blocks:
             is_due = block.start <= offset < block.stop and not block.is_passed and block.group >= self._group
-            if is_due and block.object == one:
+            if is_due and block.object == stored_object:
                 return block
         return None
 
     def _fill(self) -> None:
+        """Requests waiting blocks, in order, until the window is full or ``THREADS_MAX`` blocks are unread."""
         while self._waiting and len(self._unread) < THREADS_MAX:
             block = self._waiting[0]
             if block.request is None and not block.is_passed and block.group >= self._group:
@@ -120,20 +125,22 @@ class ReadAhead:
             self._waiting.popleft()
 
     def _begin(self, block: Block) -> Request[memoryview]:
-        one = block.object
+        """Starts and returns the request for a block, reusing a spare buffer if possible."""
+        stored_object = block.object
         start = block.start
         stop = block.stop
         if stop - start >= REUSED_MIN and not self.keeps:
             size = -(-(stop - start) // BLOCK_MIN) * BLOCK_MIN
             self._spare = [spare for spare in self._spare if len(spare) == size]
             block.buffer = self._spare.pop() if self._spare else _new_buffer(size)
-        block.request = Request(functools.partial(read_range, one, start, stop, block.buffer))
+        block.request = Request(functools.partial(read_range, stored_object, start, stop, block.buffer))
         self._held[block] = None
         self._unread.add(block)
         self._bytes += stop - start
         return block.request
 
     def _drop(self, block: Block) -> None:
+        """Discards a block and cancels its request. Its buffer is reused only if the request has finished."""
         block.is_passed = True
         if block.request is not None:
             block.request.cancel()
@@ -146,7 +153,7 @@ class ReadAhead:
             self._bytes -= block.stop - block.start
 
     def close(self) -> None:
-        """Drops all blocks. Requests that have begun end by themselves."""
+        """Drops all blocks. Running requests finish in the background."""
         self._waiting.clear()
         self._of_url.clear()
         for block in list(self._held):
@@ -164,37 +171,45 @@ def _new_buffer(size: int) -> mmap.mmap:
     return buffer
 
 
-def _blocks_of(group: Sequence[Range], number: int, window: int) -> list[Block]:
+def _blocks_of(group: Sequence[Range], group_number: int, window: int) -> list[Block]:
     """Returns the blocks of a group in the order in which they are needed: all ranges advance at the same rate."""
-    size = max(BLOCK_MIN, min(BLOCK_MAX, window // (BLOCKS * len(group) or 1)))
+    block_size = max(BLOCK_MIN, min(BLOCK_MAX, window // (BLOCKS * len(group) or 1)))
+    # Merge nearby ranges that fit into one block.
     merged: list[Range] = []
-    for one, start, stop in sorted([(one, max(0, start), min(stop, one.size)) for one, start, stop in group]):
-        if merged and merged[-1][0] == one:
+    for stored_object, start, stop in sorted(
+        [(stored_object, max(0, start), min(stop, stored_object.size)) for stored_object, start, stop in group]
+    ):
+        if merged and merged[-1][0] == stored_object:
             first, last = merged[-1][1:]
-            if stop - first <= size and start - last <= max(GAP_MAX, (stop - first) // 10):
-                merged[-1] = one, first, max(last, stop)
+            if stop - first <= block_size and start - last <= max(GAP_MAX, (stop - first) // 10):
+                merged[-1] = stored_object, first, max(last, stop)
                 continue
         if start < stop:
-            merged.append((one, start, stop))
+            merged.append((stored_object, start, stop))
+    # Split each range into blocks, and order all blocks by their relative position in their range.
     blocks = []
-    for index, (one, start, stop) in enumerate(merged):
-        step = -(-(stop - start) // -(-(stop - start) // size))  # equal blocks, so that the last one is no sliver
-        made = [Block(one, at, min(stop, at + step), number, index) for at in range(start, stop, step)]
-        blocks += [(place / len(made), block) for place, block in enumerate(made)]
+    for index, (stored_object, start, stop) in enumerate(merged):
+        step = -(-(stop - start) // -(-(stop - start) // block_size))  # equal sizes avoid a tiny last block
+        range_blocks = [
+            Block(stored_object, offset, min(stop, offset + step), group_number, index)
+            for offset in range(start, stop, step)
+        ]
+        blocks += [(position / len(range_blocks), block) for position, block in enumerate(range_blocks)]
     return [block for _, block in sorted(blocks, key=lambda pair: pair[0])]
 
 
 announced: contextvars.ContextVar[tuple[ReadAhead, ...]] = contextvars.ContextVar("announced", default=())
-"""The announcements of this thread, the innermost first."""
+"""The active prefetchers of this thread, innermost first."""
 
 
 @contextlib.contextmanager
 def expecting(groups: Iterable[Sequence[Range]], window: int, *, keeps: bool = False) -> Iterator[None]:
-    """Announces ranges to the readers that this thread opens in the body; see :class:`ReadAhead`."""
-    ahead = ReadAhead(groups, window, keeps=keeps)
-    announced.set((ahead, *announced.get()))
+    """Prefetches ranges for the object readers that this thread uses in the body; see :class:`ReadAhead`."""
+    read_ahead = ReadAhead(groups, window, keeps=keeps)
+    announced.set((read_ahead, *announced.get()))
     try:
         yield
     finally:
-        announced.set(tuple([one for one in announced.get() if one is not ahead]))  # generators end in any order
-        ahead.close()
+        # Generators end in any order.
+        announced.set(tuple([active for active in announced.get() if active is not read_ahead]))
+        read_ahead.close()

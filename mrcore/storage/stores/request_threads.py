@@ -4,7 +4,7 @@ Client libraries block in native code, where Python handles no signal. So the ca
 the cancellation of an attempt ends that wait. The threads are daemons, unlike those of ``concurrent.futures``, so a
 stalled request does not delay the exit. They block all signals, and so do the threads that libraries start from them.
 
-A call whose caller has stopped waiting is *cancelled*: it finishes the request that is under way, and repeats none.
+A call whose caller has stopped waiting is *cancelled*: it finishes its current request, but does not retry.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _running: contextvars.ContextVar[Request[Any] | None] = contextvars.ContextVar("
 
 
 class Request(Generic[T]):
-    """A call that begins as soon as a thread is free."""
+    """A future for a call that runs in the store thread pool as soon as a thread is free."""
 
     __slots__ = ("_done", "_error", "_result", "_work", "is_cancelled", "needs_cleanup")
 
@@ -67,7 +67,7 @@ class Request(Generic[T]):
         self._done.release()
 
     def wait(self, seconds: float) -> bool:
-        """Waits at most so long, and returns whether the call has ended."""
+        """Waits up to ``seconds``, and returns whether the call has finished."""
         if is_done := self._done.acquire(timeout=seconds):
             self._done.release()
         return is_done
@@ -85,7 +85,8 @@ class Request(Generic[T]):
                 self.wait(CLEANUP_S)
             raise
         if self._error is not None:
-            context = self._error.__context__  # tells a denial from a refusal; a caller in a handler would replace it
+            # Callers classify the error by its context, which raising inside an except block would replace.
+            context = self._error.__context__
             try:
                 raise self._error
             finally:
@@ -93,21 +94,21 @@ class Request(Generic[T]):
         return self._result
 
     def cancel(self) -> None:
-        """Skips the call unless it has begun, and else ends its retries. Nobody may ask for its result."""
+        """Skips the call if it has not started, or else stops its retries. Do not call :meth:`result` afterwards."""
         self._work = None
         self.is_cancelled = True
 
 
 def is_cancelled() -> bool:
-    """Whether nobody waits any more for the call that this thread makes."""
+    """Returns whether the store request running in this thread was cancelled."""
     return (request := _running.get()) is not None and request.is_cancelled
 
 
 def pause(seconds: float) -> bool:
-    """Sleeps inside a call, and returns True; or False as soon as the call is cancelled."""
-    until = time.monotonic() + seconds
+    """Sleeps and returns True, or returns False as soon as this thread's store request is cancelled."""
+    deadline = time.monotonic() + seconds
     while not is_cancelled():
-        if (remaining_s := until - time.monotonic()) <= 0:
+        if (remaining_s := deadline - time.monotonic()) <= 0:
             return True
         time.sleep(min(remaining_s, _PAUSE_STEP_S))
     return False
@@ -127,12 +128,12 @@ def cleaning_up() -> Iterator[None]:
 
 
 def call(work: Callable[[], T]) -> T:
-    """Returns the result of a call that is made in a thread of this module, which may be the current one."""
+    """Runs ``work`` in a store thread, or directly if this already is one, and returns its result."""
     return work() if threading.current_thread().name == NAME else Request(work).result()
 
 
 def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
-    """Yields the result for each item, in order. After an error, no further call begins."""
+    """Runs ``work`` on the items concurrently and yields the results in order. An error cancels the other calls."""
     running = collections.deque[Request[T]]()
     try:
         for item in items:
@@ -144,33 +145,35 @@ def in_parallel(work: Callable[[S], T], items: Iterable[S]) -> Iterator[T]:
     finally:
         for request in running:
             request.cancel()
-        until = time.monotonic() + CLEANUP_S
+        deadline = time.monotonic() + CLEANUP_S
         for request in running:
             if request.needs_cleanup:
-                request.wait(max(0.0, until - time.monotonic()))
+                request.wait(max(0.0, deadline - time.monotonic()))
 
 
 def start_thread(work: Callable[[], None]) -> threading.Thread:
-    """Starts a thread like those of the requests."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
-    stack = threading.stack_size(STACK_BYTES)
+    """Starts and returns a store thread: a daemon with a small stack and with signals blocked."""
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    previous_stack_size = threading.stack_size(STACK_BYTES)
     try:
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGSEGV, signal.SIGBUS})
         thread = threading.Thread(target=work, name=NAME, daemon=True)
         thread.start()
     finally:
-        threading.stack_size(0 if stack == STACK_BYTES else stack)  # which a concurrent call has set
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        # If the previous size was STACK_BYTES, a concurrent call set it, so restore the default.
+        threading.stack_size(0 if previous_stack_size == STACK_BYTES else previous_stack_size)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
     return thread
 
 
 class _Pool:
-    """Threads that end when they are idle. The one that became idle last gets the next call, so few of them work.
+    """A pool of threads that exit when idle.
 
-    That matters because malloc keeps freed buffers for each thread.
+    The most recently idle thread gets the next call, which keeps the number of active threads low. That matters because
+    malloc keeps freed buffers for each thread.
 
-    ``concurrent.futures.ThreadPoolExecutor`` does not serve here. The interpreter joins its threads at exit, even in a
-    stalled request. They never end when idle, and a worker with threads left over is not reused. And it refuses calls
+    ``concurrent.futures.ThreadPoolExecutor`` is not suitable. The interpreter joins its threads at exit, even in a
+    stalled request. They never exit when idle, and a worker with leftover threads is not reused. And it refuses calls
     once the main thread has returned, although a submitted job is still running.
 
     An idle thread gets the call itself in its inbox, not a signal to look for one. Calls are delivered, and threads
@@ -186,6 +189,7 @@ class _Pool:
         self._thread_count = 0
 
     def submit(self, work: Work) -> None:
+        """Hands a call to an idle thread, or queues it and starts a new thread if the limit allows."""
         with self._lock:
             if self._idle_inboxes:
                 self._idle_inboxes.pop().put(work)
@@ -230,6 +234,6 @@ _current = _Pool()
 
 def _pool() -> _Pool:
     global _current
-    if _current.pid != os.getpid():  # a fork has none of the threads
+    if _current.pid != os.getpid():  # a forked child has none of the threads
         _current = _Pool()
     return _current
