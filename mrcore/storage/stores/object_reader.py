@@ -130,8 +130,8 @@ def clear_cache() -> None:
 class _ObjectFile(io.RawIOBase):
     """A seekable, read-only file interface to an object in a store."""
 
-    def __init__(self, one: StoredObject) -> None:
-        self._reader = ObjectReader(one)
+    def __init__(self, stored_object: StoredObject) -> None:
+        self._reader = ObjectReader(stored_object)
         self._at = 0
 
     def readable(self) -> bool:

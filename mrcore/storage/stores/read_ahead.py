@@ -44,12 +44,12 @@ class Block:
 
     __slots__ = ("buffer", "group", "is_passed", "object", "range", "request", "start", "stop")
 
-    def __init__(self, one: StoredObject, start: int, stop: int, group: int, number: int) -> None:
-        self.object = one
+    def __init__(self, stored_object: StoredObject, start: int, stop: int, group: int, range_index: int) -> None:
+        self.object = stored_object
         self.start = start
         self.stop = stop
         self.group = group
-        self.range = number
+        self.range = range_index
         self.request: Request[memoryview] | None = None
         self.buffer: mmap.mmap | None = None
         self.is_passed = False
