@@ -1,4 +1,4 @@
-"""Adds the columns of models to the documents of a batch, for the output and for the steps that follow."""
+"""Adds the columns that models compute to the documents of a batch, for the output and for later steps."""
 
 from __future__ import annotations
 
@@ -15,31 +15,32 @@ if TYPE_CHECKING:
 
 
 def check_new(scan: Scan, step: Step) -> None:
-    """Raises ``InputError`` if a document of the batch has a column already that a step adds."""
+    """Raises ``InputError`` if a document of the batch already has a column that ``step`` adds."""
     for name, _ in step.new_columns:
         if any(scan.batch.column(scan.names.index(name))):
-            how = "name another with --column (column=)"
-            raise InputError(f"column {name!r} exists already: {shown(scan.span.path)}: {how}")
+            remedy = "name another with --column (column=)"
+            raise InputError(f"column {name!r} exists already: {shown(scan.span.path)}: {remedy}")
 
 
 def add_column(scan: Scan, name: str, values: Sequence[bytes | None]) -> None:
-    """Adds a value in JSON to each document. It is None for those that the model has not seen."""
+    """Adds a column of JSON-encoded values to the batch. A value is None if the model did not see the document."""
     batch = scan.batch
     key = msgspec.json.encode(name) + b":"
     members = [key + (value or b"null") for value in values]
     if batch.added is not None:
-        members = [b"%b,%b" % both for both in zip(batch.added, members, strict=True)]
+        members = [b"%b,%b" % pair for pair in zip(batch.added, members, strict=True)]
     batch.added = members
-    for field, wanted in enumerate(scan.names):
-        if wanted == name:
+    for field, field_name in enumerate(scan.names):
+        if field_name == name:
             batch.columns[field] = [value or b"null" for value in values]
-        elif wanted.startswith(f"{name}."):
-            path = wanted[len(name) + 1 :].split(".")
+        elif field_name.startswith(f"{name}."):
+            path = field_name[len(name) + 1 :].split(".")
             batch.columns[field] = [_member(value, path) for value in values]
 
 
-def _member(written: bytes | None, path: Sequence[str]) -> bytes:
-    value = msgspec.json.decode(written or b"null")
+def _member(raw_json: bytes | None, path: Sequence[str]) -> bytes:
+    """Returns the JSON of the nested member at ``path``, or empty bytes if it does not exist."""
+    value = msgspec.json.decode(raw_json or b"null")
     for key in path:
         if not isinstance(value, dict) or key not in value:
             return b""

@@ -1,7 +1,8 @@
-"""Counts the documents and tokens that each step removes, by source and language, and keeps examples, for the page.
+"""Collects data for the HTML report: what each step removes, by source and language, with examples.
 
-Nothing here depends on where tasks end. The examples of a rule are those with the smallest hashes. So are the sources
-and languages that are told apart, if there are too many: a value that the job keeps was kept by every task.
+The result does not depend on how the input is split into tasks. The examples of a rule are those with the smallest
+hashes. If there are too many sources or languages, those with the smallest hashes are kept too, so a value that the job
+keeps was kept by every task.
 """
 
 from __future__ import annotations
@@ -19,17 +20,17 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.scan import Scan
 
-KEPT = -1  # in the place of a step's number
-EXAMPLES = 3  # of each rule
+KEPT = -1  # the pseudo step number of documents that no step removed
+EXAMPLES = 3  # per rule
 EXAMPLE_CHARACTERS = 400
-VALUES_MAX = 2000  # of sources, and of languages
+VALUES_MAX = 2000  # the maximum number of distinct sources, and of distinct languages
 VALUE_CHARACTERS = 100
 UNKNOWN = "(unknown)"
 LANGUAGE_COLUMNS = ("language", "lang")
-COLUMNS = ("url", "source", *LANGUAGE_COLUMNS)  # that the page reads, where documents have them
+COLUMNS = ("url", "source", *LANGUAGE_COLUMNS)  # the columns that the HTML report reads, if present
 
 Counts = list[int]
-"""Documents that are removed or kept, documents that are only changed, and tokens."""
+"""Three counts: documents removed or kept, documents only changed, and tokens."""
 
 
 class Example(msgspec.Struct, frozen=True, array_like=True, order=True):
@@ -42,11 +43,11 @@ class Example(msgspec.Struct, frozen=True, array_like=True, order=True):
 
 
 class Attribution(msgspec.Struct):
-    """What a task or a job has counted.
+    """The document and token counts of a task or job, for the HTML report.
 
     Attributes:
-        rules: by the number of a step and its rule.
-        groups: by ``source`` or ``language``, by its value, and by the number of a step.
+        rules: the counts by step number and rule.
+        groups: the counts by dimension (``source`` or ``language``), value and step number.
     """
 
     rules: dict[int, dict[str, Counts]] = {}
@@ -54,30 +55,30 @@ class Attribution(msgspec.Struct):
     examples: dict[int, dict[str, list[Example]]] = {}
 
     def add(self, step: int, rule: str, counts: Counts, values: dict[str, str]) -> None:
-        """Adds documents, given their source and their language."""
+        """Adds counts to a rule, and to the source and language that ``values`` gives by dimension."""
         _add_counts(self.rules.setdefault(step, {}).setdefault(rule, [0, 0, 0]), counts)
         for dimension, value in values.items():
-            of_value = self.groups.setdefault(dimension, {}).setdefault(value, {})
-            _add_counts(of_value.setdefault(step, [0, 0, 0]), counts)
+            counts_by_step = self.groups.setdefault(dimension, {}).setdefault(value, {})
+            _add_counts(counts_by_step.setdefault(step, [0, 0, 0]), counts)
 
     def merge(self, other: Attribution) -> None:
-        """Adds what a task has counted."""
+        """Merges the counts and examples of a task into this object."""
         for step, rules in other.rules.items():
             for rule, counts in rules.items():
                 self.add(step, rule, counts, {})
         for dimension, values in other.groups.items():
             for value, steps in values.items():
-                of_value = self.groups.setdefault(dimension, {}).setdefault(value, {})
+                counts_by_step = self.groups.setdefault(dimension, {}).setdefault(value, {})
                 for step, counts in steps.items():
-                    _add_counts(of_value.setdefault(step, [0, 0, 0]), counts)
-        for step, of_rules in other.examples.items():
-            for rule, examples in of_rules.items():
-                known = self.examples.setdefault(step, {}).setdefault(rule, [])
-                known[:] = sorted({*known, *examples})[:EXAMPLES]
+                    _add_counts(counts_by_step.setdefault(step, [0, 0, 0]), counts)
+        for step, examples_by_rule in other.examples.items():
+            for rule, examples in examples_by_rule.items():
+                merged_examples = self.examples.setdefault(step, {}).setdefault(rule, [])
+                merged_examples[:] = sorted({*merged_examples, *examples})[:EXAMPLES]
         self.trim()
 
     def trim(self) -> None:
-        """Forgets the values beyond the limit. Their documents still count for their rules."""
+        """Keeps only the ``VALUES_MAX`` sources and languages with the smallest hashes. Rule totals are unchanged."""
         for values in self.groups.values():
             if len(values) > VALUES_MAX:
                 for value in sorted(values, key=lambda value: xxh3_64_intdigest(value.encode()))[VALUES_MAX:]:
@@ -90,12 +91,12 @@ def _add_counts(total: Counts, counts: Counts) -> None:
 
 
 def text_field_of(job: CorpusJob) -> str:
-    """Returns the field whose tokens the page counts: that of the last step that has one."""
+    """Returns the field whose tokens the HTML report counts: the last one that a step names, or else ``text``."""
     return next((step.field for step in reversed(job.steps) if hasattr(step, "field")), "text")
 
 
 class Attributor:
-    """Watches the filters of the pass that makes the reports. Without a tokenizer, it counts bytes as tokens."""
+    """Counts what each filter removes or changes in the reporting pass. Without a tokenizer, bytes are tokens."""
 
     def __init__(self, scan: Scan) -> None:
         self._scan = scan
@@ -108,12 +109,12 @@ class Attributor:
 
             self._encoder = BatchEncoder(scan)
         self.attribution = Attribution()
-        self._texts: list[str | None] = []  # of the batch, as the steps so far have left them; None: removed
-        self._edits: dict[int, int] = {}  # how many edits of each document are counted
+        self._texts: list[str | None] = []  # the batch's texts after the steps so far; None if removed
+        self._edits: dict[int, int] = {}  # the number of edits already counted, by document
         self._events: list[tuple[int, int, bytes, Counts, str]] = []  # document, step, reason, counts, text
 
     def begin_batch(self) -> None:
-        """Takes the texts before any filter. A document without one is left to the steps that need it."""
+        """Saves the batch's texts before any filter runs. A missing text is left for the steps to report."""
         self._scan.read_texts(self._field)
         self._texts = self._scan.batch.strings()
         self._scan.batch.forget_texts()
@@ -121,37 +122,39 @@ class Attributor:
         self._events = []
 
     def _tokens(self, index: int, text: str) -> int:
+        """Returns the number of tokens in a text, or its size in bytes if the job has no tokenizer."""
         if self._encoder is None:
             return len(text.encode())
         return len(self._encoder.encode(index, text)) // self._encoder.width
 
     def after_step(self, number: int) -> None:
-        """Takes what a step has done to the batch."""
+        """Records the documents that step ``number`` has removed from the batch or edited."""
         batch = self._scan.batch
-        step = self._job.steps[number]  # the log counts as the end, and only marks what is malformed
+        # The skip log has the number of the final step, and only marks malformed documents.
+        step = self._job.steps[number]
         rewritten = batch.strings() if step.rewrites and getattr(step, "field", "") == self._field else self._texts
         for index, (text, reason) in enumerate(zip(self._texts, batch.reasons, strict=True)):
             if text is None:
                 continue
             if reason is not None:
                 self._texts[index] = None
-                if reason:  # else it is malformed
+                if reason:  # an empty reason marks a malformed document
                     self._events.append((index, number, reason, [1, 0, self._tokens_at(number, index, text)], text))
             elif step.rewrites and (edits := batch.edits.get(index, [])[self._edits.get(index, 0) :]):
                 self._edits[index] = len(batch.edits[index])
-                shorter = rewritten[index] or ""
-                self._texts[index] = shorter
-                lost = 0 if isinstance(step, Mask) else self._tokens(index, text) - self._tokens(index, shorter)
-                self._events += [(index, number, edit, [0, 1, lost], text) for edit in edits]
+                new_text = rewritten[index] or ""
+                self._texts[index] = new_text
+                lost_tokens = 0 if isinstance(step, Mask) else self._tokens(index, text) - self._tokens(index, new_text)
+                self._events += [(index, number, edit, [0, 1, lost_tokens], text) for edit in edits]
 
     def _tokens_at(self, number: int, index: int, text: str) -> int:
-        """Counts the tokens of a document, unless it has reached the tokenizer's own pass."""
+        """Returns a document's token count at step ``number``, reusing the tokenizer pass's count if there is one."""
         if number < len(self._job.filters) or not self._scan.counted:
             return self._tokens(index, text)
         return int.from_bytes((self._scan.counted[index] or b"")[:4], "little")
 
     def end_batch(self) -> None:
-        """Counts the batch, whose languages are known only now."""
+        """Adds the batch to the totals. This comes last, because a filter may determine the languages."""
         scan = self._scan
         dimensions = {"source": self._sources(), "language": self._languages()}
         last = len(self._job.filters)
@@ -167,28 +170,33 @@ class Attributor:
                 self._offer_example(step, rule, urls[index] or ids[index], reason, text)
         self.attribution.trim()
 
-    def _offer_example(self, step: int, rule: str, written_name: bytes, reason: bytes, text: str) -> None:
+    def _offer_example(self, step: int, rule: str, name_json: bytes, reason: bytes, text: str) -> None:
+        """Keeps a masked excerpt of a document as an example of a rule, if its hash is among the smallest."""
         examples = self.attribution.examples.setdefault(step, {}).setdefault(rule, [])
-        key = xxh3_64_intdigest(written_name + text[:EXAMPLE_CHARACTERS].encode())
+        key = xxh3_64_intdigest(name_json + text[:EXAMPLE_CHARACTERS].encode())
         if len(examples) == EXAMPLES and key > examples[-1].hash:
             return
-        # An address may lie across the end of the excerpt, so a little more is masked before the text is cut.
-        shown = [
-            utf8_of(value_of(written_name)).decode()[: 2 * EXAMPLE_CHARACTERS],
+        # Mask a longer prefix before truncating, because an address may span the end of the excerpt.
+        parts = [
+            utf8_of(value_of(name_json)).decode()[: 2 * EXAMPLE_CHARACTERS],
             reason[1:].decode(errors="replace")[: 2 * EXAMPLE_CHARACTERS],
             text[: 2 * EXAMPLE_CHARACTERS],
         ]
         for mask in self._masks:
             from mrcore.corpus.masking import masked
 
-            shown = [masked(mask, part) for part in shown]
+            parts = [masked(mask, part) for part in parts]
         name, members, excerpt = [
-            part[:EXAMPLE_CHARACTERS] + ("…" if len(part) > EXAMPLE_CHARACTERS else "") for part in shown
+            part[:EXAMPLE_CHARACTERS] + ("…" if len(part) > EXAMPLE_CHARACTERS else "") for part in parts
         ]
         examples[:] = sorted({*examples, Example(key, name, members, excerpt)})[:EXAMPLES]
 
     def _sources(self) -> list[str]:
-        """Returns the column of ``by`` unless that is the language, or else ``source``; or else where the file is."""
+        """Returns the source name of each document in the batch.
+
+        In a mix, this is the name of the task's source. Otherwise it is the ``by`` column, unless that is unset or a
+        language or model column, and then the ``source`` column. The default is the file's location.
+        """
         scan = self._scan
         job = self._job
         arguments = scan.task.arguments
@@ -199,12 +207,16 @@ class Attributor:
         return _names_of(scan.column(column), arguments.origins[scan.span.document])
 
     def _languages(self) -> list[str]:
+        """Returns each document's language: a classifier's label, or else the value of a language column."""
         scan = self._scan
         columns = (scan.column(name) for name in LANGUAGE_COLUMNS)
         return _names_of(scan.languages or next(filter(any, columns), [b""] * scan.batch.count), UNKNOWN)
 
 
 def _names_of(values: Sequence[bytes | None], default: str) -> list[str]:
+    """Decodes JSON values into truncated display names, using ``default`` for missing or empty values."""
     distinct = dict.fromkeys(values)
-    names = {written: utf8_of(value_of(written or b"")).decode()[:VALUE_CHARACTERS] or default for written in distinct}
-    return [names[written] for written in values]
+    names = {
+        raw_json: utf8_of(value_of(raw_json or b"")).decode()[:VALUE_CHARACTERS] or default for raw_json in distinct
+    }
+    return [names[raw_json] for raw_json in values]

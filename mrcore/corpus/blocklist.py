@@ -1,8 +1,8 @@
 """``block``: removes documents by lists of domains and URLs.
 
-The driver turns the lists into one sorted array of 64-bit hashes, which tasks map and search. The entry that matches is
-a part of the document's own URL, so the reason can name it although no task has the lists. With five million entries,
-a URL is blocked by chance with a probability of about 10^-12.
+The driver turns the lists into one sorted array of 64-bit hashes, which tasks map and search. A matching entry is part
+of the document's own URL, so the removal reason can name it although no task has the lists. With five million entries,
+a hash collision blocks a URL with a probability of about 10^-12.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _DOMAIN_SEED = 0
 _URL_SEED = 1
 _HOSTS_CACHED = 1 << 14
-_URL = re.compile(  # as browsers read it: a backslash ends the host, and the last @ ends the user
+_URL = re.compile(  # as in browsers: a backslash ends the host, and the last @ ends the user
     rb"\s*(?:[a-zA-Z][a-zA-Z0-9+.-]*://|//)?(?:[^/?#\\]*@)?(?P<host>\[[^\]/]*\]|[^/?#:\\\s]*)(?::\d*)?(?P<rest>[^#]*)"
 )
 _PLAIN_DOMAIN = re.compile(rb"[a-z0-9_][a-z0-9_.-]*[a-z0-9]")
@@ -44,10 +44,10 @@ _HOSTS_FILE_ADDRESSES = (b"0.0.0.0", b"127.0.0.1", b"::", b"::1")
 
 
 class EntryList:
-    """Files with an entry in each line, and entries that the program gives."""
+    """A list of domains or URLs, given as files with one entry per line, as strings, or both."""
 
     def __init__(self, what: str, given: object) -> None:
-        self._piped: dict[str, list[tuple[bytes, bytes]]] = {}  # a list is read twice, which a pipe cannot be
+        self._piped: dict[str, list[tuple[bytes, bytes]]] = {}  # buffers pipes, because a list is read twice
         if isinstance(given, str | bytes | os.PathLike):
             self._paths = [os.fsdecode(given)]
             self._entries: list[str] = []
@@ -63,7 +63,7 @@ class EntryList:
         return "<" + (", ".join([f"{count:,} {unit}" for unit, count in counts.items() if count]) or "empty") + ">"
 
     def blocks(self) -> Iterator[tuple[bytes, bytes]]:
-        """Yields the name of a file, or none for the program's entries, with some whole lines of it."""
+        """Yields pairs of a file's path and a block of its whole lines. Entries given as strings have an empty path."""
         from mrcore.formats.discovery.inputs import find_inputs
         from mrcore.formats.discovery.paths import text_paths
 
@@ -80,6 +80,7 @@ class EntryList:
 
 
 def _lines_in(source: Input) -> Iterator[bytes]:
+    """Yields the decompressed content of a file in blocks of whole lines."""
     from mrcore.formats.codecs.decompression import open_text
 
     buffer = memoryview(bytearray(MIB))
@@ -87,10 +88,10 @@ def _lines_in(source: Input) -> Iterator[bytes]:
     with open_text(source) as read:
         while count := read(buffer):
             text = rest + buffer[:count]
-            end = max(text.rfind(b"\n"), text.rfind(b"\r", 0, -1)) + 1  # LF may follow a last CR
+            end = max(text.rfind(b"\n"), text.rfind(b"\r", 0, -1)) + 1  # a trailing CR may be half of a CRLF
             rest = text[end:]
             if len(rest) > MIB:
-                raise InputError(f"a line of more than 1 MiB: {shown(source.path)}: write one entry a line")
+                raise InputError(f"a line is longer than 1 MiB: {shown(source.path)}: write one entry per line")
             yield text[:end]
     yield rest
 
@@ -114,6 +115,7 @@ def block_step(domains: object, urls: object, url_field: object) -> Block:
 
 
 def _digested(entries: EntryList | None, digest: xxh3_128) -> Iterator[tuple[bytes, bytes]]:
+    """Yields the blocks of a list and adds them to ``digest``, followed by a terminator."""
     for path, lines in () if entries is None else entries.blocks():
         digest.update(lines)
         yield path, lines
@@ -121,41 +123,41 @@ def _digested(entries: EntryList | None, digest: xxh3_128) -> Iterator[tuple[byt
 
 
 def sorted_hashes(step: Block) -> memoryview:
-    """Returns the hashes of all entries.
+    """Returns the sorted 64-bit hashes of all domains and URLs in a step's lists, as bytes.
 
     Raises:
-        InputError: a line is no entry, or a list has changed since the step was made.
+        InputError: a line is not a valid entry, or a list has changed since the step was created.
     """
     hashes = array.array("Q")
     digest = xxh3_128()
     for entries, seed in (step.domains, _DOMAIN_SEED), (step.urls, _URL_SEED):
         current_path = b""
-        number = 0
+        line_number = 0
         for path, lines in _digested(entries, digest):
             if path != current_path:
                 current_path = path
-                number = 0
+                line_number = 0
             for line in lines.splitlines():
-                number += 1
+                line_number += 1
                 entry = line.strip()
                 if seed == _DOMAIN_SEED and _PLAIN_DOMAIN.fullmatch(entry):  # nearly all lines of the large lists
                     hashes.append(xxh3_64_intdigest(entry, seed))
                 else:
-                    hashes.extend([xxh3_64_intdigest(key, seed) for key in _keys_in(entry, seed, path, number)])
+                    hashes.extend([xxh3_64_intdigest(key, seed) for key in _keys_in(entry, seed, path, line_number)])
     if digest.hexdigest() != step.digest:
         raise InputError("a list has changed since block() was called: call it again")
     if not hashes:
         note("block: the lists have no entry, so nothing is removed")
     if len(hashes) < 1 << 16:
         return memoryview(array.array("Q", sorted(hashes))).cast("B")
-    import numpy  # which sorts in place
+    import numpy  # sorts in place
 
     numpy.frombuffer(hashes, numpy.uint64).sort()
     return memoryview(hashes).cast("B")
 
 
-def _keys_in(line: bytes, seed: int, path: bytes, number: int) -> list[bytes]:
-    """Returns the entries of a line as documents are compared with them."""
+def _keys_in(line: bytes, seed: int, path: bytes, line_number: int) -> list[bytes]:
+    """Returns the normalized entries on a line of a blocklist. ``seed`` selects between URLs and domains."""
     words = _COMMENT.sub(b"", line.removeprefix(BOM)).split()
     if not words:
         return []
@@ -163,21 +165,21 @@ def _keys_in(line: bytes, seed: int, path: bytes, number: int) -> list[bytes]:
         host, key = _host_and_key(words[0])
         if len(words) == 1 and _DOMAIN.fullmatch(host):
             return [key]
-        what = "no URL"
-        how = "write one in each line and without blanks, such as example.com/page"
+        problem = "not a URL"
+        remedy = "write one in each line and without blanks, such as example.com/page"
     else:
         names = words[1:] if len(words) > 1 and words[0] in _HOSTS_FILE_ADDRESSES else [b" ".join(words)]
         domains = [_normal_host(name.removeprefix(b"*.").removeprefix(b".")) for name in names]
         if all(map(_DOMAIN.fullmatch, domains)):
             return domains
-        what = "no domain"
-        how = "write one in each line, such as example.com, and put URLs into --urls (urls=)"
-    place = f"{shown(path)}, line {number}: " if path else ""
-    raise InputError(f"{what}: {place}{shown(line[:80])}: {how}")
+        problem = "not a domain"
+        remedy = "write one in each line, such as example.com, and put URLs into --urls (urls=)"
+    location = f"{shown(path)}, line {line_number}: " if path else ""
+    raise InputError(f"{problem}: {location}{shown(line[:80])}: {remedy}")
 
 
 def _normal_host(host: bytes) -> bytes:
-    """Returns a host in lower case, in Punycode, and without a last point."""
+    """Returns a host in lower case, in Punycode, and without a trailing dot."""
     if not host.isascii():
         try:
             host = host.decode().encode("idna")
@@ -187,7 +189,7 @@ def _normal_host(host: bytes) -> bytes:
 
 
 def _host_and_key(url: bytes) -> tuple[bytes, bytes]:
-    """Returns the host of a URL, and the URL without scheme, user, port, ``www.``, fragment and last slash."""
+    """Returns the host of a URL, and the URL without scheme, user, port, ``www.``, fragment and trailing slash."""
     parts = _URL.match(url)
     assert parts is not None  # each part may be empty
     host = _normal_host(parts["host"])
@@ -195,13 +197,13 @@ def _host_and_key(url: bytes) -> tuple[bytes, bytes]:
 
 
 def by_lists(scan: Scan, number: int, step: Block) -> Callable[[], None]:
-    """Returns the filter."""
+    """Returns a function that rejects the documents of the current batch whose URL or domain is blocked."""
     hashes = memoryview(scan.task.mapped(f"hashes {number}"))[HEAD_SIZE:].cast("Q")
 
     def reason_for(entry: bytes, seed: int) -> bytes | None:
-        wanted = xxh3_64_intdigest(entry, seed)
-        index = bisect.bisect_left(hashes, wanted)
-        if index == len(hashes) or hashes[index] != wanted:
+        entry_hash = xxh3_64_intdigest(entry, seed)
+        index = bisect.bisect_left(hashes, entry_hash)
+        if index == len(hashes) or hashes[index] != entry_hash:
             return None
         rule = b"blocked_url" if seed == _URL_SEED else b"blocked_domain"
         return b',"rule":"%b","value":%b' % (rule, msgspec.json.encode(entry.decode(errors="replace")))
@@ -217,15 +219,15 @@ def by_lists(scan: Scan, number: int, step: Block) -> Callable[[], None]:
     def apply() -> None:
         scan.decode()
         reasons = scan.batch.reasons
-        for index, written in enumerate(scan.column(step.url_field)):
-            if reasons[index] is not None or written in (b"", b"null"):
+        for index, raw_json in enumerate(scan.column(step.url_field)):
+            if reasons[index] is not None or raw_json in (b"", b"null"):
                 continue
-            if not written.startswith(b'"'):
+            if not raw_json.startswith(b'"'):
                 scan.skip(index, ("a URL that is no string", "fix the record"), step.url_field)
                 continue
-            url = value_of(written).encode(errors="replace") if b"\\" in written else written[1:-1]
+            url = value_of(raw_json).encode(errors="replace") if b"\\" in raw_json else raw_json[1:-1]
             host, key = _host_and_key(url)
-            # A name has at most 253 bytes, so the parents of a longer one need not all be tried.
+            # A domain name has at most 253 bytes, so only the end of a longer host can match.
             reason = reason_for_host(host[-256:]) if step.domains is not None else None
             reasons[index] = reason or (reason_for(key, _URL_SEED) if step.urls is not None else None)
 

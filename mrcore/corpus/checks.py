@@ -1,4 +1,4 @@
-"""Refuses chains of corpus steps that cannot follow each other, or that do not fit their format or their output."""
+"""Rejects corpus jobs whose steps are incompatible with each other, with the input format or with the output."""
 
 from __future__ import annotations
 
@@ -25,20 +25,22 @@ def check_job(job: CorpusJob) -> None:
 
 
 def _check_mark(job: CorpusJob) -> None:
+    """Raises UsageError if the job cannot mark rejected records in a column instead of removing them."""
     if job.shuffle or job.partition_by:
-        why = f"{'a shuffle' if job.shuffle else 'partitioning'} writes only kept records"
+        cause = f"{'a shuffle' if job.shuffle else 'partitioning'} writes only kept records"
     elif isinstance(job.form, TextLines):
-        why = "lines of text have no columns"
+        cause = "lines of text have no columns"
     elif any(isinstance(step, steps.Mask) for step in job.filters):
-        why = "marked records keep their texts, with all addresses"
+        cause = "marked records keep their texts, with all addresses"
     elif any(isinstance(step, steps.Rewrite) for step in job.filters):
-        why = "marked records keep their old texts"
+        cause = "marked records keep their old texts"
     else:
         return
-    raise UsageError(f"cannot add the mark {job.mark!r}, because {why}: omit it, and see _removed.jsonl")
+    raise UsageError(f"cannot add the mark {job.mark!r}, because {cause}: omit it, and see _removed.jsonl")
 
 
 def _check_output(job: CorpusJob, end: steps.Write) -> None:
+    """Raises UsageError if the output options do not fit the job's steps or input format."""
     if end.reducers is not None and job.shuffle is None:
         raise UsageError("there is an output file for each input file: omit reducers=, or call shuffle() last")
     if end.has_report_folder and not job.has_reports:
@@ -46,34 +48,39 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
     if end.html and not (end.writes_reports and job.has_reports):
         if not job.has_reports:
             raise UsageError("a shuffle alone removes nothing, and has no reports: omit html=")
-        raise UsageError("the page is among the reports: write to a directory, or add --report DIR (report=)")
+        raise UsageError("the HTML page needs a report directory: write to a directory, or add --report DIR (report=)")
     if end.partition_by and job.shuffle:
-        what = "a shuffle writes numbered parts, which cannot be partitioned"
-        raise UsageError(f"{what}: partition first, and shuffle each folder in a job of its own")
+        problem = "a shuffle writes numbered parts, which cannot be partitioned"
+        raise UsageError(f"{problem}: partition first, and shuffle each folder in a job of its own")
     if isinstance(end, steps.Tokenize):
         return
-    named = end.named_format
-    kind = file_format(job.form)
-    if named not in ("", kind.name) and (named in COLUMNAR or not isinstance(job.form, TextLines)):
-        what = f"the records stay {kind.title}, but the output is named as {named}"
-        raise UsageError(f"{what}: rename it, and convert it afterwards with mrcore convert")
+    output_format = end.named_format
+    input_format = file_format(job.form)
+    if output_format not in ("", input_format.name) and (
+        output_format in COLUMNAR or not isinstance(job.form, TextLines)
+    ):
+        problem = f"the records stay {input_format.title}, but the output is named as {output_format}"
+        raise UsageError(f"{problem}: rename it, and convert it afterwards with mrcore convert")
     if end.compression and isinstance(job.form, Columnar):
         raise UsageError(f"columnar files keep their own compression, and cannot be {end.compression}: omit it")
 
 
 def _check_rewrites(job: CorpusJob) -> None:
-    """A batch has one decoded text at a time, so a changed text must stay the one that all later steps read."""
+    """Raises UsageError if a step after a text change reads another text field, or the unchanged column.
+
+    A batch holds one decoded text field at a time, so all later steps must read the changed text.
+    """
     rewritten = ""
     for number, step in enumerate(job.steps):
         field = getattr(step, "field", "")
-        others = step.columns
+        raw_columns = step.columns
         if isinstance(step, steps.Where):  # a condition gets the changed text, but only as a string
-            others = tuple([column.name for column in step.reads if column.type not in ("string", "json")])
-        if rewritten and (field not in ("", rewritten) or rewritten in others):
-            what = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
+            raw_columns = tuple([column.name for column in step.reads if column.type not in ("string", "json")])
+        if rewritten and (field not in ("", rewritten) or rewritten in raw_columns):
+            problem = f"{step.name}() of {field or rewritten!r} cannot follow a step that changes {rewritten!r}"
             if step.rewrites and field != rewritten:  # the other order would fail, too
-                raise UsageError(f"{what}: call it in a second job, on the output of write_like()")
-            raise UsageError(f"{what}: call it before that step, or on the output of write_like()")
+                raise UsageError(f"{problem}: call it in a second job, on the output of write_like()")
+            raise UsageError(f"{problem}: call it before that step, or on the output of write_like()")
         if step.rewrites:
             rewritten = field
         if isinstance(step, steps.Rewrite):
@@ -81,7 +88,7 @@ def _check_rewrites(job: CorpusJob) -> None:
 
 
 def _check_stale_columns(job: CorpusJob, rewritten: str, later_steps: tuple[steps.Step, ...]) -> None:
-    """Refuses to read a column from the input if it is the changed text, or an object around that."""
+    """Raises UsageError if the rewritten field, or an object containing it, would later be read from the input."""
     names = [job.end.by, job.partition_by]
     for step in later_steps:
         names += step.columns
@@ -94,16 +101,17 @@ def _check_stale_columns(job: CorpusJob, rewritten: str, later_steps: tuple[step
 
 
 def _check_new_columns(job: CorpusJob) -> None:
-    taken = {job.mark}
+    """Raises UsageError if a column that a step adds is a duplicate, or cannot be used or written."""
+    used_names = {job.mark}
     for step in job.filters:
         for name, _ in step.new_columns:
-            if name in taken:
+            if name in used_names:
                 raise UsageError(f"{step.name}() adds the column {name!r}, as another step does: name another column")
-            taken.add(name)
+            used_names.add(name)
         if isinstance(step, steps.Classify) and step.label and step.column and step.column == job.partition_by:
-            how = "omit --label (label=), so that each gets its best label"
-            raise UsageError(f"all documents get the label {step.label!r}, so there would be one partition: {how}")
+            remedy = "omit --label (label=), so that each gets its best label"
+            raise UsageError(f"all documents get the label {step.label!r}, so there would be one partition: {remedy}")
         is_used = any(name in (job.end.by, job.partition_by) for name, _ in step.new_columns)
         if step.new_columns and isinstance(job.form, TextLines) and not is_used:
-            how = "filter by the scores, or partition the output by the column"
-            raise UsageError(f"lines of text have no columns, so {step.new_columns[0][0]!r} cannot be added: {how}")
+            remedy = "filter by the scores, or partition the output by the column"
+            raise UsageError(f"lines of text have no columns, so {step.new_columns[0][0]!r} cannot be added: {remedy}")

@@ -1,6 +1,7 @@
 """``classify``: labels documents with a fastText model, which the driver checks and each worker maps.
 
-The model's pass sends each prediction to the task with the same number in later passes, which apply the limits to it.
+The model runs in its own pass, and sends each prediction to the task with the same number in later passes. These apply
+``keep`` and ``min`` to it.
 """
 
 from __future__ import annotations
@@ -28,13 +29,18 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.scan import Scan
 
-CACHE_BYTES = 4 * MIB  # of the sums of words' character n-grams
+CACHE_BYTES = 4 * MIB  # caches the summed character n-gram vectors of words
 DEFAULT_COLUMN = "label"
 _PREFIX = "__label__"
 
 
 def classify_step(
-    model: object, field: object, keep: str | Iterable[str] | None, least: object, label: str | None, column: str | None
+    model: object,
+    field: object,
+    keep: str | Iterable[str] | None,
+    min_probability: object,
+    label: str | None,
+    column: str | None,
 ) -> Classify:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.classify`.
 
@@ -42,31 +48,35 @@ def classify_step(
         UsageError: an argument is wrong, or names a label that the model lacks.
         InputError: the model is missing, damaged or unsupported.
     """
-    least = limit_of("min", least)
-    if least is not None and not 0 <= least <= 1:
-        raise UsageError(f"min out of range: {least!r}: write a probability from 0 to 1, such as 0.65")
+    min_probability = limit_of("min", min_probability)
+    if min_probability is not None and not 0 <= min_probability <= 1:
+        raise UsageError(f"min out of range: {min_probability!r}: write a probability from 0 to 1, such as 0.65")
     if keep is not None and label is not None:
-        raise UsageError("keep and label exclude each other: keep names best labels, and label scores a single one")
-    wanted = [] if keep is None else keep.split(",") if isinstance(keep, str) else list(keep)
-    if keep is not None and not wanted:
+        raise UsageError(
+            "keep and label exclude each other: keep filters by the best label, and label scores a single one"
+        )
+    requested_labels = [] if keep is None else keep.split(",") if isinstance(keep, str) else list(keep)
+    if keep is not None and not requested_labels:
         raise UsageError("keep names no label: write some, such as en,de, or omit it")
     column = name_of("column", column, is_optional=True)
-    if not column and not wanted and least is None:  # else the step would have no effect
+    if not column and not requested_labels and min_probability is None:  # else the step would have no effect
         column = DEFAULT_COLUMN
     name, path = _located(model)
     with _checked(path):
-        loaded = _opened(path)
-        loaded.check_weights()
-        loaded.prepare(0, False)
-    labels = _labels_of(loaded)
-    kept = tuple(sorted({_known(name, labels, given) for given in wanted}))
-    scored = "" if label is None else _known(name, labels, label)
-    memory = loaded.index_bytes + CACHE_BYTES
-    return Classify(name, path, file_digest(path), memory, field_of(field), kept, least, scored, column)
+        fasttext_model = _opened(path)
+        fasttext_model.check_weights()
+        fasttext_model.prepare(0, False)
+    labels = _labels_of(fasttext_model)
+    keep_labels = tuple(sorted({_known(name, labels, requested) for requested in requested_labels}))
+    scored_label = "" if label is None else _known(name, labels, label)
+    memory = fasttext_model.index_bytes + CACHE_BYTES
+    return Classify(
+        name, path, file_digest(path), memory, field_of(field), keep_labels, min_probability, scored_label, column
+    )
 
 
 def _located(model: object) -> tuple[str, str]:
-    """Returns what a model is called in reports, and the absolute path of its file."""
+    """Returns a model's name for reports and its absolute path, downloading it from the Hub if needed."""
     if not isinstance(model, str | bytes | os.PathLike) or not (name := os.fsdecode(model)):
         raise UsageError(f"a model is a fastText file or a name on the Hugging Face Hub, got {model!r}")
     if is_url(name):
@@ -76,18 +86,19 @@ def _located(model: object) -> tuple[str, str]:
     from mrcore.storage.stores.hub_models import download_model, is_hub_name
 
     if os.path.lexists(name) or not is_hub_name(name):
-        how = "name a fastText file, such as lid.176.ftz, or a repository of the Hugging Face Hub"
-        raise InputError(f"cannot read the model: {shown(name)}: no such file: {how}")
+        remedy = "name a fastText file, such as lid.176.ftz, or a repository of the Hugging Face Hub"
+        raise InputError(f"cannot read the model: {shown(name)}: no such file: {remedy}")
     return name, os.path.realpath(download_model(name, (".bin", ".ftz")))
 
 
 @contextlib.contextmanager
 def _checked(path: str | bytes) -> Iterator[None]:
+    """Converts a ModelError in the body into an InputError that names the model file."""
     try:
         yield
     except ModelError as error:
-        how = "download it again, or name a supervised model of fastText (.bin or .ftz)"
-        raise InputError(f"cannot use the model: {shown(os.fsencode(path))}: {error}: {how}") from None
+        remedy = "download it again, or name a supervised model of fastText (.bin or .ftz)"
+        raise InputError(f"cannot use the model: {shown(os.fsencode(path))}: {error}: {remedy}") from None
 
 
 def _opened(path: str | bytes) -> Model:
@@ -99,22 +110,23 @@ def _labels_of(model: Model) -> list[str]:
     return [label.decode(errors="replace").removeprefix(_PREFIX) for label in model.labels()]
 
 
-def _known(model: str, labels: Sequence[str], given: object) -> str:
-    label = str(given).strip().removeprefix(_PREFIX)
+def _known(model: str, labels: Sequence[str], requested: object) -> str:
+    """Returns a label without its ``__label__`` prefix, or raises UsageError if the model lacks it."""
+    label = str(requested).strip().removeprefix(_PREFIX)
     if label not in labels:
-        some = shown(", ".join(labels[:12])) + (", ..." if len(labels) > 12 else "")
-        raise UsageError(f"{shown(model)} has no label {label!r}{did_you_mean(label, labels, f'it has {some}')}")
+        examples = shown(", ".join(labels[:12])) + (", ..." if len(labels) > 12 else "")
+        raise UsageError(f"{shown(model)} has no label {label!r}{did_you_mean(label, labels, f'it has {examples}')}")
     return label
 
 
 def check_unchanged(step: Classify) -> None:
-    """Raises ``InputError`` if the file of the model is no longer the one that the step has checked."""
+    """Raises ``InputError`` if the model file has changed since the step was created."""
     if file_digest(step.path) != step.digest:
         raise InputError(f"the model has changed since classify() was called: {shown(step.path)}: call it again")
 
 
 def predict(scan: Scan) -> None:
-    """Runs a task of the model's pass."""
+    """Runs the fastText model on a task's documents, and sends the predictions to the later passes."""
     task = scan.task
     step: Classify = task.step
 
@@ -126,22 +138,22 @@ def predict(scan: Scan) -> None:
 
     model = task.model(step.digest, load)
     labels = _labels_of(model)
-    wanted = labels.index(step.label) if step.label else -1
-    encoded = list(map(msgspec.json.encode, labels))
+    label_index = labels.index(step.label) if step.label else -1
+    labels_json = list(map(msgspec.json.encode, labels))
     for _ in scan.batches():
         check_new(scan, step)
-        send_predictions(scan.batch, task.writer, OWN, model.predict_batch(scan.batch, wanted), encoded)
+        send_predictions(scan.batch, task.writer, OWN, model.predict_batch(scan.batch, label_index), labels_json)
 
 
 def by_predictions(scan: Scan, number: int, step: Classify) -> Callable[[], None]:
-    """Returns the filter of the later passes."""
+    """Returns a function that filters the current batch by its stored predictions, and adds them as columns."""
     batch = scan.batch
     records = scan.task.records(f"predictions {number}")
-    kept = set(map(msgspec.json.encode, step.keep))
+    keep_labels = set(map(msgspec.json.encode, step.keep))
     limit = b"" if step.min is None else b',"limit":%r' % step.min
 
     def apply() -> None:
-        labels, scores = apply_predictions(batch, batch.receive(records), kept, step.min or 0, limit)
+        labels, scores = apply_predictions(batch, batch.receive(records), keep_labels, step.min or 0, limit)
         if scan.languages is None and not step.label:
             scan.languages = labels
         if step.column:

@@ -1,7 +1,7 @@
-"""The files of a corpus as its tasks, outputs and reports know them: one numbered list, whatever the stage reads.
+"""Presents the inputs of a corpus stage as one numbered list of files, for its tasks, outputs and reports.
 
-A mix reads several sources, whose files are numbered through. Whole files are documents themselves, so there each task
-stands for one file of JSON lines.
+A mix reads several sources, whose files are numbered consecutively. If each input file is itself a document, the files
+of one task count as a single file of JSON lines.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 
 class CorpusFiles(NamedTuple):
-    """The corpus, or the reference documents of a step.
+    """The input files of the corpus, or of a step's reference documents.
 
     Attributes:
         reads: the scans of its sources.
-        splits: the ``document`` of each span is the number of an input.
-        names: of the inputs, in reports.
+        splits: the input splits. The ``document`` of each span is the number of an input.
+        names: the names of the inputs in reports.
         source_of: the number of each task's source.
         ids: if each file is a document, the ids of each task's files.
     """
@@ -47,28 +47,30 @@ class CorpusFiles(NamedTuple):
     ids: Sequence[Sequence[str]] = ()
 
     def form_of(self, task: int) -> RowForm:
-        """Returns how a task reads its files."""
+        """Returns the format of a task's input files."""
         return self.reads[self.source_of[task]].form
 
 
 def files_of_stage(job: CorpusJob, reads: Sequence[Documents], splits: Sequence[Splits]) -> list[CorpusFiles]:
-    """Returns the corpus, and then the reference documents of each step that has some."""
+    """Returns the files of the corpus, followed by the reference files of each step that has any."""
     sources = [
-        CorpusFiles([read], found, relative_names(read.paths, found.inputs, read.form), [0] * len(found.tasks))
-        for read, found in zip(reads, splits, strict=True)
+        CorpusFiles(
+            [read], read_splits, relative_names(read.paths, read_splits.inputs, read.form), [0] * len(read_splits.tasks)
+        )
+        for read, read_splits in zip(reads, splits, strict=True)
     ]
     if isinstance(job.shuffle, Mix):
         return [_mixed(sources, job.shuffle.sources)]
     corpus = sources[0]
     if job.extracts == "files":
         corpus = _grouped(corpus, job.form)
-    elif job.extracted and not job.extracts:  # the stage before has put a number in front of each name
+    elif job.extracted and not job.extracts:  # the previous stage prefixed each name with a number
         corpus = corpus._replace(names=[name.partition("/")[2] for name in corpus.names])
     return [corpus, *sources[1:]]
 
 
 def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
-    """Tells of empty WARC files, which failed downloads leave, and of whole files that get the same id."""
+    """Warns about empty WARC files, which failed downloads leave, or about whole-file documents with the same ID."""
     if kind == "warc":
         empty = [source.path for source in files.splits.inputs if source.size == 0]
         if empty:
@@ -81,6 +83,7 @@ def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
 
 
 def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:
+    """Presents each task's whole-file documents as one virtual input, keeping the file names as document IDs."""
     remaining = iter(files.names)
     tasks = files.splits.tasks
     ids = [[next(remaining) for _ in spans] for spans in tasks]
@@ -90,6 +93,7 @@ def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:
 
 
 def _mixed(sources: Sequence[CorpusFiles], source_names: Sequence[str]) -> CorpusFiles:
+    """Returns the files of all sources of a mix as one list, renumbered and prefixed with their source's name."""
     inputs: list[Input] = []
     tasks = []
     names: list[str] = []
@@ -102,8 +106,12 @@ def _mixed(sources: Sequence[CorpusFiles], source_names: Sequence[str]) -> Corpu
         names += [name if name == source_name else f"{source_name}/{name}" for name in source.names]
     if len(tasks) > TASKS_MAX:
         raise UsageError(f"too many map tasks: {len(tasks):,}: write a larger --split")
-    stored = [source.splits.places for source in sources if source.splits.places is not None]
-    places = {path: place for of_source in stored for path, place in of_source.items()} if stored else None
+    source_places = [source.splits.places for source in sources if source.splits.places is not None]
+    places = (
+        {path: place for places_by_path in source_places for path, place in places_by_path.items()}
+        if source_places
+        else None
+    )
     size = sum(source.splits.size for source in sources)
     splits = sources[0].splits._replace(inputs=inputs, tasks=tasks, size=size, places=places)
     return CorpusFiles([source.reads[0] for source in sources], splits, names, source_of)

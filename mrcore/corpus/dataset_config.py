@@ -1,8 +1,8 @@
-"""Lists the data files of an output for Hugging Face's ``load_dataset``, which would take the reports for data too.
+"""Lists the data files of an output for Hugging Face's ``load_dataset``, which would otherwise load reports too.
 
-The list is the ``configs`` key of a dataset card, in the file that the library reads beside ``README.md``. It turns off
-the library's own search, so it has the splits that the search would find (Datasets, "Structure your repository"). The
-search would leave out the files that belong to none of them; here they are the split ``other``.
+The list is the ``configs`` key of a dataset card, in the file that the library reads in addition to ``README.md``. It
+disables the library's own file discovery, so it reproduces the dataset splits that the library would find (Datasets,
+"Structure your repository"). The library would omit files that belong to no split; here they form the split ``other``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 _SHARD = r"data/(\w+(?:\.\w+)*)-\d{5}-of-\d{5}[^/]*"
-_PARTITION_FOLDER = r"(?<![^/])[^/=]*=[^/]*/"  # topic=web_dev is no split for validation
+_PARTITION_FOLDER = r"(?<![^/])[^/=]*=[^/]*/"  # ignored, so that topic=web_dev is not a validation split
 _KEYWORDS = {
     "train": "train|training",
     "validation": "validation|valid|dev|val",
@@ -26,12 +26,12 @@ _IN_FILE_NAME = r"(?:^|[-._ 0-9/])(?:{})[-._ 0-9][^/]*$"
 
 
 def dataset_config(records: Mapping[str, int]) -> bytes:
-    """Returns the YAML for files of these names, which have so many records."""
+    """Returns the dataset card YAML for an output, given the record count of each file by name."""
     splits = _splits_of(sorted(records))
     # The library fails on an empty split and on an empty Parquet file. If all are empty, it is right to fail.
-    filled = {split: [name for name in names if records[name]] for split, names in splits.items()}
-    if any(filled.values()):
-        splits = {split: names for split, names in filled.items() if names}
+    nonempty = {split: [name for name in names if records[name]] for split, names in splits.items()}
+    if any(nonempty.values()):
+        splits = {split: names for split, names in nonempty.items() if names}
     lines = ["configs:", "- config_name: default", "  data_files:"]
     for split, names in splits.items():
         paths = ", ".join([_quoted(glob.escape(name)) for name in names])
@@ -40,6 +40,7 @@ def dataset_config(records: Mapping[str, int]) -> bytes:
 
 
 def _splits_of(names: Sequence[str]) -> dict[str, list[str]]:
+    """Groups files into dataset splits as Hugging Face does: by shard name, else by directory, else by file name."""
     splits: dict[str, list[str]] = {}
     for name in names:
         if shard := re.fullmatch(_SHARD, name):
@@ -58,6 +59,6 @@ def _splits_of(names: Sequence[str]) -> dict[str, list[str]]:
 
 
 def _quoted(text: str) -> str:
-    """Returns a string of YAML in ASCII. That of JSON would have surrogate pairs, which YAML does not join."""
+    """Returns a quoted ASCII string for YAML. JSON quoting would use surrogate pairs, which YAML does not combine."""
     escaped = re.sub(r'[^ -~]|["\\]', lambda character: f"\\U{ord(character[0]):08x}", text)
     return f'"{escaped}"'

@@ -1,4 +1,4 @@
-"""The digests by which models and lists enter the identity of a job."""
+"""Computes the file digests that represent models and lists in a job's fingerprint."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ def file_digest(path: str) -> str:
 
 @functools.lru_cache(maxsize=16)
 def _digest(path: str, *state: int) -> str:
+    """Returns the XXH3-128 of a file. ``state`` only serves as part of the cache key."""
     digest = xxh3_128()
     with open(path, "rb") as file:
         while block := file.read(MIB):

@@ -1,4 +1,4 @@
-"""Applies each kind of filter to the batch of a scan: by a look at its documents, or by the verdicts of a shuffle."""
+"""Applies each kind of filter to a scan's batch, by examining its documents or using the verdicts of a shuffle."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _END = 1 << 64
 
 
 def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
-    """Returns what applies the job's filter with this number."""
+    """Returns a function that applies ``step``, the job's filter at index ``number``, to the current batch."""
     match step:
         case Quality():
             return _quality(scan, step)
@@ -60,41 +60,46 @@ def filter_of(scan: Scan, number: int, step: Filter) -> Callable[[], None]:
 
 
 def added_in(step: Where, earlier: Sequence[Filter]) -> list[str]:
-    """Returns the columns of a condition that models have added, or that lie inside those. No file has them."""
+    """Returns the columns of a condition that come from earlier models, including nested ones, and not from files."""
     models = [model for model in earlier if isinstance(model, steps.Classify | steps.Score)]
-    added = tuple([f"{name}." for model in models for name, _ in model.new_columns])
-    return [column.name for column in step.reads if f"{column.name}.".startswith(added)]
+    added_prefixes = tuple([f"{name}." for model in models for name, _ in model.new_columns])
+    return [column.name for column in step.reads if f"{column.name}.".startswith(added_prefixes)]
 
 
 def _members(**values: Any) -> bytes:
+    """Returns keyword arguments as JSON object members, with a leading comma and without braces."""
     return b"," + msgspec.json.encode(values)[1:-1]
 
 
 def _verdicts(scan: Scan, number: int, step: Dedup | Decontaminate) -> Callable[[], None]:
+    """Returns a function that applies the verdicts of a deduplication or decontamination to the current batch."""
     batch = scan.batch
     verdicts = scan.task.records(f"verdicts {number}")
     places = scan.task.places()
     if isinstance(step, Decontaminate):
         return lambda: batch.apply(verdicts, places, [b',"rule":"contaminated","example":'], False)
-    heads = [b',"rule":"duplicate","kept":']
+    reason_prefixes = [b',"rule":"duplicate","kept":']
     hashes = step.bands * step.rows
     if step.near:
         limit = step.near if step.least else None
-        shares = [round(equal / hashes, 4) for equal in range(hashes + 1)]
-        heads = [_members(rule="near_duplicate", value=share, limit=limit) + b',"kept":' for share in shares]
+        similarities = [round(equal / hashes, 4) for equal in range(hashes + 1)]
+        reason_prefixes = [
+            _members(rule="near_duplicate", value=similarity, limit=limit) + b',"kept":' for similarity in similarities
+        ]
     if not step.rewrites:
-        return lambda: batch.apply(verdicts, places, heads, bool(scan.task.job.mark))
+        return lambda: batch.apply(verdicts, places, reason_prefixes, bool(scan.task.job.mark))
     repeats = scan.task.records(f"repeats {number}")
-    head = _members(rule=f"duplicate_{step.of}") + b',"value":'
+    reason_prefix = _members(rule=f"duplicate_{step.of}") + b',"value":'
 
     def cut() -> None:
         scan.decode(step.field)
-        batch.cut(verdicts, repeats, places, head, step.of == "paragraphs")
+        batch.cut(verdicts, repeats, places, reason_prefix, step.of == "paragraphs")
 
     return cut
 
 
 def _quality(scan: Scan, step: Quality) -> Callable[[], None]:
+    """Returns a function that applies quality rules to the current batch, rejecting or editing documents."""
     batch = scan.batch
     arena = Arena(scan.task.allocate)
 
@@ -104,39 +109,43 @@ def _quality(scan: Scan, step: Quality) -> Callable[[], None]:
 
     rules = QualityFilter(step.rules, scratch)
     names = [name for name, _ in rules.rules]
-    notes = bool(scan.task.job.mark and scan.task.arguments.outputs)
-    texts = [
-        (_members(rule=name) + b',"value":', _members(limit=most), type(most) is int) for name, most in rules.rules
+    wants_statistics = bool(scan.task.job.mark and scan.task.arguments.outputs)
+    reason_templates = [
+        (_members(rule=name) + b',"value":', _members(limit=limit), type(limit) is int) for name, limit in rules.rules
     ]
 
     def apply() -> None:
         scan.decode(step.field)
-        judged = rules.judge(batch.texts.view, batch.offsets, notes)
-        if judged.statistics is not None:
+        result = rules.judge(batch.texts.view, batch.offsets, wants_statistics)
+        if result.statistics is not None:
             for index in [index for index, reason in enumerate(batch.reasons) if reason is None]:
-                found = zip(names, judged.statistics[index * len(names) :], strict=False)
-                batch.notes.setdefault(index, {}).setdefault("statistics", {}).update(found)
-        batch.reject(judged.failed, judged.values, texts)
-        if judged.texts is not None:
-            batch.set_texts(batch.field, *judged.texts, b',"rule":"line_rules"')
+                statistics = zip(names, result.statistics[index * len(names) :], strict=False)
+                batch.notes.setdefault(index, {}).setdefault("statistics", {}).update(statistics)
+        batch.reject(result.failed, result.values, reason_templates)
+        if result.texts is not None:
+            batch.set_texts(batch.field, *result.texts, b',"rule":"line_rules"')
 
     return apply
 
 
 def _sample(scan: Scan, step: Sample) -> Callable[[], None]:
+    """Returns a function that rejects the documents of the current batch that are not in the sample."""
     batch = scan.batch
     reason = _members(rule="sample", limit=step.sample.fraction)
 
     def apply() -> None:
         scan.decode()
-        kept = set(drawn(batch.places, step.sample.salt(scan.span.path), step.sample.fraction))
-        batch.reasons[:] = [reason if one is None and at not in kept else one for at, one in enumerate(batch.reasons)]
+        sampled_indexes = set(drawn(batch.places, step.sample.salt(scan.span.path), step.sample.fraction))
+        batch.reasons[:] = [
+            reason if old_reason is None and index not in sampled_indexes else old_reason
+            for index, old_reason in enumerate(batch.reasons)
+        ]
 
     return apply
 
 
 class _Where:
-    """Reads the columns of a condition with the reader of tables, so that types mean what they do in other jobs."""
+    """Filters documents by a condition. Its columns come from the table reader, so types work as in other jobs."""
 
     def __init__(self, scan: Scan, step: Where, earlier: Sequence[Filter]) -> None:
         from mrcore.engine.functions.row_functions import Condition
@@ -144,7 +153,7 @@ class _Where:
         self._scan = scan
         self._holds = Condition(step.condition)
         self._added = added_in(step, earlier)
-        # The file has the old text of a field that an earlier step has changed. Only one field can be such.
+        # Take a field that an earlier step changed from the batch, as the file has its old text. There is at most one.
         rewritten = {getattr(other, "field", "") for other in earlier if other.rewrites}
         self._rewritten = next((column.name for column in step.reads if column.name in rewritten), None)
         in_batch = {*self._added, self._rewritten}
@@ -154,6 +163,7 @@ class _Where:
         self._next: tuple[int, Any] = -1, None
 
     def _read(self) -> Iterator[tuple[int, Any]]:
+        """Yields the position and the condition's columns of each row in the current span."""
         from mrcore.engine.scan.row_reader import reader_of
 
         scan = self._scan
@@ -163,15 +173,16 @@ class _Where:
             rows, places = reader.rows_at()
             yield from zip(places, rows, strict=True)
 
-    def _row_at(self, place: int) -> dict[str, Any] | None:
-        """Returns the columns that the file has; None if the reader has refused the row."""
+    def _row_at(self, position: int) -> dict[str, Any] | None:
+        """Advances to the row at ``position`` and returns its columns, or None if the reader rejected the row."""
         if not self._read_columns:
             return {}
-        while self._next[0] < place:
+        while self._next[0] < position:
             self._next = next(self._rows, (_END, None))
-        return self._next[1] if self._next[0] == place else None
+        return self._next[1] if self._next[0] == position else None
 
     def apply(self) -> None:
+        """Rejects the documents of the current batch that do not satisfy the condition."""
         scan = self._scan
         reasons = self._scan.batch.reasons
         scan.decode()
@@ -179,16 +190,16 @@ class _Where:
             self._span = scan.span
             self._rows = self._read()
             self._next = (-1, None)
-        added = {name: scan.column(name) for name in self._added}
+        model_columns = {name: scan.column(name) for name in self._added}
         texts = scan.batch.strings() if self._rewritten else []
-        for index, place in enumerate(scan.batch.places):
-            row = self._row_at(place)
+        for index, position in enumerate(scan.batch.places):
+            row = self._row_at(position)
             if reasons[index] is not None:
                 continue
             if row is None:
                 scan.skip(index, ("a value that does not fit the type of its column", "state the type with types="))
                 continue
-            for name, values in added.items():
+            for name, values in model_columns.items():
                 row[name] = value_of(values[index])
             if self._rewritten:
                 row[self._rewritten] = texts[index]

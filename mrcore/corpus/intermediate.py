@@ -1,7 +1,8 @@
 """The output of a corpus stage that later stages read: a file for each input file, or for each part of a shuffle.
 
-The files stay with the workers. A task of the last pass has one output, so it writes all of its pieces into that, and
-reports their sizes. Further tasks then make one output of each file, unless a piece is that already.
+The files stay on the workers. A task of the last pass has a single output, so it writes its pieces of all files into
+that output, and reports their sizes. Further tasks then assemble each file, unless it already is exactly one task's
+output.
 """
 
 from __future__ import annotations
@@ -28,11 +29,11 @@ if TYPE_CHECKING:
 
 
 class IntermediateOutput:
-    """Takes the results of the tasks that write, in their order.
+    """Collects the results of a corpus stage's writing tasks, in order, and assembles files for later stages.
 
     Attributes:
-        parts: the number of a shuffle's files.
-        compressions: of each file; they have none.
+        parts: the number of files that a shuffle writes.
+        compressions: the compression of each file, which is always empty.
     """
 
     is_single = False
@@ -53,10 +54,10 @@ class IntermediateOutput:
             self._names = [names.part_name(number, job.form, "") for number in range(self.parts)]
         self.compressions = [""] * max(len(inputs), self.parts)
         self._pieces: dict[int, list[Span]] = {}  # by the number of their file
-        self._unjoined: set[int] = set()  # the files whose pieces are rows of a table, and not its bytes
+        self._unjoined: set[int] = set()  # columnar files whose pieces must be joined as rows, not as bytes
 
     def take(self, result: TaskResult, piece_of: int | None = None) -> None:
-        """Takes what a task has written. ``piece_of`` is the file of which that is only a piece, if any."""
+        """Records a task's output. ``piece_of`` is the number of a file if the output is only a piece of that file."""
         summary = summary_of(result)
         self._report.add(summary)
         start = 0
@@ -68,10 +69,11 @@ class IntermediateOutput:
                 self._unjoined.add(number)
 
     def finish(self, join_tables: Callable[[dict[int, list[bytes]]], Sequence[TaskResult]]) -> list[LeftPart]:
-        """Returns the files, with their names.
+        """Assembles the pieces into whole files, and returns these with their names.
 
         Args:
-            join_tables: runs a task for each table, by its number, that writes the rows of these outputs.
+            join_tables: receives the task outputs for each columnar file by its number, and runs one task per file that
+                combines their rows.
         """
         work = self._steps.execution.work
         tables = {number: [piece.path for piece in self._pieces[number]] for number in sorted(self._unjoined)}

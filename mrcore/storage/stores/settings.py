@@ -1,4 +1,4 @@
-"""What the user says about stores: settings by URL prefix, and further schemes.
+"""The user's store configuration: settings by URL prefix, and custom schemes.
 
 Both are kept as JSON in one environment variable of this process, so that worker processes inherit them, and an idle
 worker with other settings is not reused. Workers on other machines get it with the job's variables
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
     Factory = Callable[[str, StoreSettings], Store]
 
-BYTES_MAX = 96 << 10  # Linux starts no process with a variable of 128 KiB
-QUERY = "query"  # the option of an HTTP URL that has its query
+BYTES_MAX = 96 << 10  # Linux cannot start a process with a variable of 128 KiB
+QUERY = "query"  # the option that holds the query string of an HTTP URL
 _SWITCHES = {"true": True, "yes": True, "1": True, "": True, "false": False, "no": False, "0": False}
 _lock = threading.RLock()
 
@@ -44,15 +44,16 @@ def configure_store(
     only_writer: bool = False,
     options: Mapping[str, Any] | None = None,
 ) -> None:
-    """Says how to reach the URLs under a prefix, for all later jobs of this program. The longest prefix counts.
+    """Configures access to the URLs under a prefix, for all later jobs of this program. The longest prefix wins.
 
     Args:
         prefix: such as ``s3://logs/2026``, ``s3://logs``, or ``s3://`` for all buckets.
         endpoint: the address of a compatible server, such as MinIO.
-        region: of an S3 bucket.
+        region: the region of an S3 bucket.
         profile: the AWS profile with the credentials, region and endpoint.
         anonymous: send no credentials, as for a public bucket.
-        forward: send this program's credentials to the workers of a cluster, Dask or Ray, which else use their own.
+        forward: send this program's credentials to the workers of a cluster, Dask or Ray, which otherwise use their
+            own.
         only_writer: allow output to a store without conditional writes. No other job may write to the same prefix.
         options: for the client library, such as ``access_key_id``, ``account_name`` or ``read_timeout``.
 
@@ -74,32 +75,34 @@ def configure_store(
     if endpoint is not None:
         check_endpoint(endpoint)
     if "*" in prefix and not is_http(prefix):
-        raise UsageError(f"the prefix of a store is no pattern: {shown(prefix)}: end it before the name with the *")
+        raise UsageError(
+            f"the prefix of a store cannot be a pattern: {shown(prefix)}: end it before the name with the *"
+        )
     for name, switch in {"anonymous": anonymous, "forward": forward, "only_writer": only_writer}.items():
         if switch not in (True, False):
             raise UsageError(f"{name} must be True or False, got {switch!r}")
     if anonymous and profile is not None:
         raise UsageError(f"anonymous access to {shown(prefix)} uses no profile: remove one of the two")
     try:
-        plain = json.loads(json.dumps(dict(options or {})))
+        json_options = json.loads(json.dumps(dict(options or {})))
     except (TypeError, ValueError):
         raise UsageError("the options of a store must be a dict of strings, numbers, bools, lists and dicts") from None
     switches = bool(anonymous), bool(forward), bool(only_writer)
-    _update("prefixes", prefix, encode_settings(StoreSettings(endpoint, region, profile, *switches, plain)))
+    _update("prefixes", prefix, encode_settings(StoreSettings(endpoint, region, profile, *switches, json_options)))
 
 
 def check_endpoint(endpoint: str) -> None:
     """Raises UsageError unless this is the address of a server, without a password."""
     if not re.fullmatch(r"https?://([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?(/[\w.~%/-]*)?", endpoint, re.ASCII):
-        given = re.sub(r"[^/]*@", "...@", without_secrets(endpoint))
-        raise UsageError(f"invalid endpoint: {shown(given)}: write https://HOST[:PORT] or http://")
+        redacted = re.sub(r"[^/]*@", "...@", without_secrets(endpoint))
+        raise UsageError(f"invalid endpoint: {shown(redacted)}: write https://HOST[:PORT] or http://")
 
 
 def bucket_of(root: str) -> str:
     """Returns the name of the bucket in the root of a URL.
 
     Raises:
-        UsageError: no bucket can have it.
+        UsageError: the name is invalid.
     """
     name = root.partition("://")[2]
     if not re.fullmatch(rf"(?!\.\.?$)[\w.@-]+|{ACCESS_POINT}", name, re.ASCII):
@@ -108,31 +111,31 @@ def bucket_of(root: str) -> str:
 
 
 def configure_from_text(text: str) -> None:
-    """Does what ``--store PREFIX,NAME=VALUE,...`` says. Other names than those of the settings are options.
+    """Applies a ``--store PREFIX,NAME=VALUE,...`` argument. Names that are not settings become client options.
 
     Raises:
-        UsageError: it is invalid, or has a secret.
+        UsageError: the argument is invalid, or contains a secret.
     """
     prefix, *words = text.split(",")
-    given: dict[str, Any] = {"options": {}}
+    arguments: dict[str, Any] = {"options": {}}
     for word in words:
         name, equals, value = word.partition("=")
         name = name.strip() if "." in name else name.strip().replace("-", "_")  # Hadoop's settings have hyphens
         if is_secret_option(name, value):
-            how = "put it into the environment, or into a profile"
-            raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {how}")
+            remedy = "put it into the environment, or into a profile"
+            raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {remedy}")
         if name in ("anonymous", "forward", "only_writer"):
             if value.lower() not in _SWITCHES:
                 raise UsageError(f"--store: {name} must be true or false, got {shown(value)!r}")
-            given[name] = _SWITCHES[value.lower()]
+            arguments[name] = _SWITCHES[value.lower()]
         elif not equals:
-            similar = did_you_mean(name, StoreSettings._fields) or ": write PREFIX,NAME=VALUE,..."
-            raise UsageError(f"--store: {shown(name)!r} has no value{similar}")
+            suggestion = did_you_mean(name, StoreSettings._fields) or ": write PREFIX,NAME=VALUE,..."
+            raise UsageError(f"--store: {shown(name)!r} has no value{suggestion}")
         elif name in ("endpoint", "region", "profile"):
-            given[name] = value
+            arguments[name] = value
         else:
-            given["options"][name] = int(value) if re.fullmatch(r"0|[1-9][0-9]{0,17}", value) else value
-    configure_store(prefix, **given)
+            arguments["options"][name] = int(value) if re.fullmatch(r"0|[1-9][0-9]{0,17}", value) else value
+    configure_store(prefix, **arguments)
 
 
 def register_store(scheme: str, factory: Factory) -> None:
@@ -162,28 +165,28 @@ def register_store(scheme: str, factory: Factory) -> None:
         pickled = base64.b64encode(cloudpickle.dumps(factory)).decode()
     except Exception as error:
         raise UsageError(f"cannot pickle the store for {scheme}://: {error}: define it in a module") from error
-    top = sys.modules.get(str(getattr(factory, "__module__", "")).partition(".")[0])
-    file = getattr(top, "__file__", None) or ""
-    place = os.path.dirname(os.path.dirname(file) if hasattr(top, "__path__") else file)
-    _update("schemes", scheme, [pickled, os.path.abspath(place)])
+    top_module = sys.modules.get(str(getattr(factory, "__module__", "")).partition(".")[0])
+    file = getattr(top_module, "__file__", None) or ""
+    import_path = os.path.dirname(os.path.dirname(file) if hasattr(top_module, "__path__") else file)
+    _update("schemes", scheme, [pickled, os.path.abspath(import_path)])
     _registered[pickled] = factory
 
 
-_registered: dict[str, Factory] = {}  # by their pickles
+_registered: dict[str, Factory] = {}  # keyed by the Base64 of their pickle
 
 
 def registered_factory(scheme: str) -> Factory | None:
-    """Returns what this program, or that of the job, has registered for a scheme."""
-    if (found := configured()["schemes"].get(scheme)) is None:
+    """Returns the store factory that this process or its driver registered for a scheme, or None."""
+    if (entry := configured()["schemes"].get(scheme)) is None:
         return None
-    pickled, place = found
+    pickled, import_path = entry
     if pickled not in _registered:
         import base64
         import pickle
         import sys
 
-        if place not in sys.path:
-            sys.path.append(place)
+        if import_path not in sys.path:
+            sys.path.append(import_path)
         _registered[pickled] = pickle.loads(base64.b64decode(pickled))
     return _registered[pickled]
 
@@ -201,10 +204,10 @@ def settings_of(url: str) -> tuple[str, StoreSettings]:
 
 
 def accepted_url(path: str | bytes, what: str) -> str:
-    """Returns the name that a URL has in plans, messages and records.
+    """Validates a URL and returns its name for use in plans, messages and the job history.
 
-    The query of an HTTP URL may be a signature, so it moves into the settings. The name then has a number in the
-    place of a user, which tells the queries of one path apart, and from none: ``https://1@host/path``.
+    The query of an HTTP URL may be a signature, so it is moved into the settings. The name then has a number in place
+    of a user name, as in ``https://1@host/path``, which distinguishes URLs that differ only in their query.
 
     Raises:
         UsageError: see :func:`mrcore.base.urls.checked_url`.
@@ -228,10 +231,10 @@ def accepted_url(path: str | bytes, what: str) -> str:
 
 
 def seconds_of(name: str, value: object) -> float:
-    """Returns the seconds of an option that is a duration."""
-    if not (found := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?) ?(ms|s|m|h|)", str(value))):
+    """Parses a duration option such as ``30``, ``500ms`` or ``2m``, and returns its seconds."""
+    if not (match := re.fullmatch(r"([0-9]{1,9}(?:\.[0-9]+)?) ?(ms|s|m|h|)", str(value))):
         raise UsageError(f"invalid {name} of a store: {shown(str(value))}: write seconds, such as 30s")
-    return float(found[1]) * {"ms": 0.001, "m": 60, "h": 3600}.get(found[2], 1)
+    return float(match[1]) * {"ms": 0.001, "m": 60, "h": 3600}.get(match[2], 1)
 
 
 def read_timeout(options: dict[str, Any]) -> float:
@@ -240,29 +243,32 @@ def read_timeout(options: dict[str, Any]) -> float:
 
 
 def encode_settings(settings: StoreSettings) -> dict[str, Any]:
-    """Returns settings as the variable has them."""
+    """Returns the non-default settings as a dict, as they are stored in ``MRCORE_STORES``."""
     return {name: dict(value) if name == "options" else value for name, value in settings._asdict().items() if value}
 
 
 def configured() -> dict[str, dict[str, Any]]:
-    """Returns the content of the variable, which the caller must not change: ``prefixes`` and ``schemes``."""
+    """Returns the parsed ``MRCORE_STORES``, with the keys ``prefixes`` and ``schemes``. Do not modify the result."""
     return _decoded(os.environ.get(STORES_VARIABLE, ""))
 
 
 @functools.lru_cache(1)
 def _decoded(text: str) -> dict[str, dict[str, Any]]:
     try:
-        found = json.loads(text or "{}")
-        return {"prefixes": dict(found.get("prefixes", {})), "schemes": dict(found.get("schemes", {}))}
+        content = json.loads(text or "{}")
+        return {"prefixes": dict(content.get("prefixes", {})), "schemes": dict(content.get("schemes", {}))}
     except (ValueError, TypeError, AttributeError):
-        raise UsageError(f"{STORES_VARIABLE} is set by mrcore itself, and has another value: unset it") from None
+        raise UsageError(f"{STORES_VARIABLE} is set by mrcore itself, and has an invalid value: unset it") from None
 
 
 def _update(section: str, name: str, value: object) -> None:
+    """Sets one entry in the section ``prefixes`` or ``schemes`` of the variable ``MRCORE_STORES``."""
     with _lock:
-        now = configured()
-        text = json.dumps(now | {section: now[section] | {name: value}}, separators=(",", ":"))
+        current = configured()
+        text = json.dumps(current | {section: current[section] | {name: value}}, separators=(",", ":"))
         if len(text) > BYTES_MAX:
-            what = f"more than {BYTES_MAX >> 10} KiB of store settings, pickled stores and URL queries"
-            raise UsageError(f"{what}: {shown(name)}: use the store's own URLs with credentials instead of signed ones")
+            problem = f"more than {BYTES_MAX >> 10} KiB of store settings, pickled stores and URL queries"
+            raise UsageError(
+                f"{problem}: {shown(name)}: use the store's own URLs with credentials instead of signed ones"
+            )
         os.environ[STORES_VARIABLE] = text

@@ -28,13 +28,16 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.base import StoreSettings
     from mrcore.storage.stores.http_client import Response
 
-DOWNLOADS_MAX = 4  # that are kept of a server without ranges
+DOWNLOADS_MAX = 4  # the number of downloads kept for a server without range requests
 _PIECE_BYTES = 1 << 20
-_ENCODINGS = ("", "identity", "gzip", "x-gzip", "zstd")  # nothing decodes them here: readers know their first bytes
+_ENCODINGS = ("", "identity", "gzip", "x-gzip", "zstd")  # not decoded here: readers detect them by their magic bytes
 
 
 class Web(Store):
-    """``http://HOST`` and ``https://HOST``. Of a server without ranges, each process downloads as much as it needs."""
+    """The store for ``http://HOST`` and ``https://HOST``.
+
+    If the server does not support range requests, each process downloads a file from its start, as far as it needs.
+    """
 
     can_list = False
     credentials = "none, unless the URL or the option default_headers has some"
@@ -48,7 +51,7 @@ class Web(Store):
         self._client = HttpClient(take_client_options(options), self._address)
         if options:
             raise UsageError(f"unknown option for {shown(root)}: {shown(min(options))}: remove it")
-        self._downloads: dict[tuple[str, str], _Download] = {}  # by key and version; the latest one is last
+        self._downloads: dict[tuple[str, str], _Download] = {}  # by key and version; most recently used last
         self._without_ranges: set[str] = set()
         self._lock = threading.Lock()
 
@@ -59,7 +62,7 @@ class Web(Store):
         return get_checked(self._client, url, headers)
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`. It asks with GET, because a URL may be signed for that method alone."""
+        """Returns a file's size and version, or None if it is missing. Uses GET, as a signed URL may not allow HEAD."""
         try:
             response = get_first_byte(lambda headers: self._get(key, headers))
         except FileNotFoundError:
@@ -71,11 +74,14 @@ class Web(Store):
             return ObjectInfo(key, size, version_in(response) or f"{UNVERSIONED}{size} {os.urandom(8).hex()}")
 
     def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
-        """See :meth:`mrcore.Store.read`."""
+        """Returns the bytes ``[start, stop)`` of a version of a file."""
         return self.read_into(key, version, start, memoryview(bytearray(stop - start)))
 
     def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
-        """See :meth:`mrcore.Store.read_into`. It sends no If-Match, which fails for weak and for unquoted ETags."""
+        """Returns ``len(buffer)`` bytes at ``start``, from a range request or else from a sequential download.
+
+        It sends no If-Match, which fails for weak and for unquoted ETags.
+        """
         if key not in self._without_ranges:
             with contextlib.suppress(NoRangesError):
                 return read_range(
@@ -91,13 +97,13 @@ class Web(Store):
             raise InputError("it was deleted") from None
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
-        """Adds the query, which is a part of the URL."""
+        """Returns the settings for workers, always including the URL's query."""
         shared = super().settings_for_workers(settings)
         return shared._replace(options={**shared.options, QUERY: self._query}) if self._query else shared
 
 
 def get_checked(client: HttpClient, url: str, headers: Mapping[str, str]) -> Response:
-    """Returns the answer to a GET, or raises what its error means."""
+    """Sends a GET and returns the response, or raises the corresponding error if it is not successful."""
     response = client.send("GET", url, headers)
     if response.status in (200, 203, 206):  # 203 comes from a proxy
         return response
@@ -106,10 +112,10 @@ def get_checked(client: HttpClient, url: str, headers: Mapping[str, str]) -> Res
 
 
 def get_first_byte(get: Callable[[Mapping[str, str]], Response]) -> Response:
-    """Returns an answer with the size and the version of an object. ``get`` sends a GET with some headers."""
+    """Requests an object's first byte with ``get(headers)``. Returns the response, which has its size and version."""
     try:
         response = get(range_header(0, 1))
-    except NoRangesError:  # it is empty
+    except NoRangesError:  # the object is empty
         return get({})
     if response.status == 206:
         response.read(1)  # so that the connection can be used again
@@ -117,7 +123,7 @@ def get_first_byte(get: Callable[[Mapping[str, str]], Response]) -> Response:
 
 
 class _Download:
-    """The beginning of a response, in a temporary file without a name."""
+    """A sequential download that is buffered in an anonymous temporary file and extended on demand."""
 
     def __init__(self, version: str) -> None:
         self._version = version
@@ -127,13 +133,15 @@ class _Download:
         self._file = tempfile.TemporaryFile(buffering=0)  # noqa: SIM115 - see __del__
 
     def read(self, get: Callable[[], Response], start: int, stop: int) -> bytes:
+        """Returns the bytes ``[start, stop)``, downloading up to ``stop`` first. ``get`` sends the request."""
         with self._lock:
             if self._size < stop:
                 self._extend(get, stop)
             return os.pread(self._file.fileno(), min(stop, self._size) - start, start) if start < self._size else b""
 
     def _extend(self, get: Callable[[], Response], stop: int) -> None:
-        # after an error, the next read begins again
+        """Continues or restarts the download until it has ``stop`` bytes or the response ends."""
+        # Detach the response, so that the next read restarts the download after an error.
         response = self._response
         self._response = None
         with contextlib.ExitStack() as on_error:
