@@ -46,15 +46,17 @@ _HOSTS_FILE_ADDRESSES = (b"0.0.0.0", b"127.0.0.1", b"::", b"::1")
 class EntryList:
     """A list of domains or URLs, given as files with one entry per line, as strings, or both."""
 
-    def __init__(self, what: str, given: object) -> None:
+    def __init__(self, argument_name: str, value: object) -> None:
         self._piped: dict[str, list[tuple[bytes, bytes]]] = {}  # buffers pipes, because a list is read twice
-        if isinstance(given, str | bytes | os.PathLike):
-            self._paths = [os.fsdecode(given)]
+        if isinstance(value, str | bytes | os.PathLike):
+            self._paths = [os.fsdecode(value)]
             self._entries: list[str] = []
             return
-        items = list(given) if hasattr(given, "__iter__") else [None]
+        items = list(value) if hasattr(value, "__iter__") else [None]
         if not all(isinstance(item, str | os.PathLike) for item in items):
-            raise UsageError(f"{what} must be the path of a file or a list of strings, got {type(given).__name__}")
+            raise UsageError(
+                f"{argument_name} must be the path of a file or a list of strings, got {type(value).__name__}"
+            )
         self._paths = [os.fsdecode(item) for item in items if isinstance(item, os.PathLike)]
         self._entries = sorted({item for item in items if isinstance(item, str)})
 

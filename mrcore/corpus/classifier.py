@@ -55,7 +55,13 @@ def classify_step(
         raise UsageError(
             "keep and label exclude each other: keep filters by the best label, and label scores a single one"
         )
-    requested_labels = [] if keep is None else keep.split(",") if isinstance(keep, str) else list(keep)
+    requested_labels: list[str]
+    if keep is None:
+        requested_labels = []
+    elif isinstance(keep, str):
+        requested_labels = keep.split(",")
+    else:
+        requested_labels = list(keep)
     if keep is not None and not requested_labels:
         raise UsageError("keep names no label: write some, such as en,de, or omit it")
     column = name_of("column", column, is_optional=True)
