@@ -142,7 +142,7 @@ def _info(key: str, details: Mapping[str, Any]) -> ObjectInfo | None:
     if details["type"] != "file":
         return None
     if details.get("size") is None:
-        raise OSError("the file system does not tell the size: download the file first")
+        raise OSError("the file system does not report the size: download the file first")
     version_tag = next((str(details[name]).strip('"') for name in _SIGNS_OF_CHANGE if details.get(name)), "")
     return ObjectInfo(key, int(details["size"]), version_tag and f"{version_tag}, {details['size']} bytes")
 

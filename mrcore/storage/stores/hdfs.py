@@ -169,7 +169,7 @@ class Hdfs(Store):
         if kind == "InvalidPathException":
             return OSError("HDFS allows no : in names: choose another name")
         if kind == "AccessControlException" or re.search("SASL|GSSAPI", message):
-            return PermissionError(f"{message}: set HADOOP_USER_NAME to a user who has the right, or run kinit")
+            return PermissionError(f"{message}: set HADOOP_USER_NAME to a user who has permission, or run kinit")
         if not kind and isinstance(error, OSError):
             remedy = "check the host, the port and the network"
             return TransientError(f"no answer from {self.endpoint}: {message}", remedy, is_unreachable=True)

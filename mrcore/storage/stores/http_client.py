@@ -173,7 +173,7 @@ class HttpClient:
         try:
             yield
         except ssl.SSLCertVerificationError as error:
-            remedy = "set SSL_CERT_FILE to that of its issuer, or add --store PREFIX,allow_invalid_certificates=1"
+            remedy = "set SSL_CERT_FILE to its issuer's certificate, or add --store PREFIX,allow_invalid_certificates=1"
             raise OSError(
                 f"the certificate of {self.address} is not trusted ({error.verify_message}): {remedy}"
             ) from None
@@ -313,7 +313,7 @@ def _origin_of(url: str) -> Origin:
             return parts.scheme, parts.hostname, port
     except ValueError:
         pass
-    raise OSError("it leads to an invalid address: check the host, the port and the redirects")
+    raise OSError("the URL leads to an invalid address: check the host, the port and the redirects")
 
 
 def _cause_of(error: Exception) -> str:

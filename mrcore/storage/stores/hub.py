@@ -103,7 +103,9 @@ class Hub(FsspecStore):
         if response.status_code in (401, 403):
             raise PermissionError(f"{response.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
         if response.status_code not in (200, 206):
-            raise OSError(f"{response.status_code}: the Hub does not send it at commit {version}: run the job again")
+            raise OSError(
+                f"{response.status_code}: the Hub does not serve the file at commit {version}: run the job again"
+            )
         return response.content if response.status_code == 206 else response.content[start:stop]  # type: ignore[no-any-return]
 
 
