@@ -217,7 +217,7 @@ class ObjectListing:
             yield (folder := pending.pop())
             pending += [entry.url for entry in self._entries([folder], "*", "/")]
 
-    # ---- directories----------------------------------------------------------------------------
+    # ---- directories ----------------------------------------------------------------------------
 
     def _walk(self, folder: str, skipping: Skipping) -> Iterator[StoredObject]:
         """Yields the objects in an already listed directory tree, except those that ``skipping`` excludes."""
@@ -268,8 +268,9 @@ class ObjectListing:
         return [remember_object(entry).rpartition(b"/")[2] for entry in markers]
 
     def _load(self, folders: Sequence[str], *, deep: bool, stem: str = "") -> None:
-        """Lists and caches the directories, recursively if ``deep``, unless their names with prefix ``stem`` are
-        cached.
+        """Lists and caches the directories, recursively if ``deep`` is set.
+
+        A directory is skipped if the cache already has at least its names that begin with ``stem``.
         """
         for folder in filter(self._is_absent, folders):
             self._levels[folder] = {}
