@@ -37,14 +37,14 @@ OVERSAMPLING = 4  # sampled keys for each bucket
 PLACES_MIN = 24
 PLACES_MAX = 512
 PLACE_EVERY = 2 * MIB
-PLACES_OF_OBJECTS = 32  # the lower limit in an object store, where each sampled offset costs a request
+PLACES_OF_OBJECTS = 32  # the maximum in an object store, where each sampled offset costs a request
 TOKEN_BYTES = 12  # the approximate size of a token, including its separator
 LINE_WINDOW = 2 * KIB  # the bytes first read at a sampled offset; quadrupled until they contain a line
 WINDOWS_BYTES = 32 * MIB  # the limit on the total size of these windows
 # Sampled keys are truncated to this size.
 KEY_MAX = 4 * KIB
 SPLITTERS_BYTES = 512 * KIB  # the limit on the total size of the splitters, which are sent in every map task's spec
-# A map task's runs have at least RUN_BYTES, and are larger if the job would have more than RUNS_AIM runs.
+# The target size of a map task's run is RUN_BYTES, or more if the job would have over RUNS_AIM runs.
 RUN_BYTES = 16 * MIB
 RUNS_AIM = 256
 
