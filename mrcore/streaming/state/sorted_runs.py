@@ -1,8 +1,7 @@
-"""Sorted runs with a part of the state of windows, which are read from their beginning as windows close.
+"""Sorted runs of window state, which are consumed from the front as windows close.
 
-Keys begin with the bounds of their windows, so the records of windows that have ended come first. A run therefore needs
-no index: it is read up to the first window that is open, and goes on from there the next time. It may be in memory or
-in a run file.
+Keys begin with the window's bounds, so the records of closed windows come first. A run therefore needs no index: it is
+read up to the first open window, and reading resumes there next time. A run is in memory or in a run file.
 """
 
 from __future__ import annotations
@@ -25,32 +24,33 @@ if TYPE_CHECKING:
 
 
 def spill_path(folder: bytes) -> bytes:
-    """Returns the path of a file that this process writes for want of memory, and unlinks at once.
+    """Returns a unique path for a spill file, which the caller unlinks right after writing it.
 
-    Its name is that of an epoch which never comes. So the next start of a stream removes it, if a crash has left it.
-    Each call gives another one, because an operator may spill while it takes the rows of one that does.
+    The name starts with an epoch that is never reached, so the next start removes a file left by a crash. Each call
+    returns a different path, because an operator may spill while it consumes the rows of another spilling operator.
     """
     return os.path.join(folder, b"999999999999-%s.run" % os.urandom(8).hex().encode())
 
 
 def begun(runs: Iterable[StateRun | None]) -> Iterator[StateRun | None]:
-    """Returns the same items, of which the first slice has been taken: they have the state of this moment.
+    """Advances an operator's checkpoint iterator through its first time slice, and returns all of its items.
 
-    The first item is not enough, because an operator may name one run before it sets the rest of its state aside.
+    This freezes the operator's current state. Taking only the first item would not, because an operator may yield a run
+    before it freezes the rest.
     """
-    left = iter(runs)
-    taken = []
-    for run in left:
-        taken.append(run)
+    remaining = iter(runs)
+    first_slice = []
+    for run in remaining:
+        first_slice.append(run)
         if run is None:
             break
-    return itertools.chain(taken, left)
+    return itertools.chain(first_slice, remaining)
 
 
 class SpillPaths:
-    """Names files that are written between two snapshots for want of memory. The next snapshot may name them, too.
+    """Generates paths for spill files that the next checkpoint may refer to.
 
-    A file belongs to the epoch behind the last snapshot, so it stays when that snapshot is complete.
+    A file is named after the epoch that follows the last checkpoint, so that checkpoint's cleanup does not remove it.
     """
 
     def __init__(self, folder: bytes) -> None:
@@ -59,11 +59,11 @@ class SpillPaths:
         self._count = 0
 
     def follow(self, path: bytes) -> None:
-        """A snapshot is being written into a file."""
+        """Names later files after the epoch that follows the checkpoint being written to ``path``."""
         self._epoch = 1 + int(os.path.basename(path).partition(b"-")[0])
 
     def next(self) -> bytes:
-        """Returns the path of another file."""
+        """Returns a new, unused path."""
         while True:
             self._count += 1
             path = os.path.join(self._folder, b"%012d-%d-%d.run" % (self._epoch, os.getpid(), self._count))
@@ -72,7 +72,7 @@ class SpillPaths:
 
 
 class RunFile:
-    """An open run file. It is closed when nobody needs it any more, and may be removed before."""
+    """An open run file, which is closed when garbage-collected. It may be unlinked while open."""
 
     def __init__(self, path: bytes) -> None:
         self.path = path
@@ -82,14 +82,14 @@ class RunFile:
 
 
 class SortedRun:
-    """Records of which the first ones are taken as time goes on.
+    """A sorted run whose records are consumed from the front.
 
     Args:
-        blocks: of records; each need only be valid until the next one is taken.
-        held: bytes of them that are in memory.
+        blocks: blocks of records. Each needs to stay valid only until the next is requested.
+        held: the run's size in memory, in bytes.
 
     Attributes:
-        held: how many still are.
+        held: the bytes in memory that are not consumed yet.
     """
 
     def __init__(self, blocks: Iterable[Buffer], held: int = 0) -> None:
@@ -99,36 +99,37 @@ class SortedRun:
 
     @property
     def is_empty(self) -> bool:
-        """Whether all records were taken."""
+        """Whether all records were consumed."""
         return self._next is None
 
     def begins_before(self, border: bytes | None) -> bool:
-        """Whether there are records before a key; None: any."""
+        """Returns whether a record has a key below ``border``; with None, whether any record is left."""
         return self._next is not None and (border is None or find_key(self._next, border) > 0)
 
     def take(self, border: bytes | None) -> Iterator[bytes]:
-        """Yields the records before a key in blocks, and forgets them; None: all. All blocks must be taken."""
+        """Consumes and yields the records with keys below ``border`` (None: all). The caller must exhaust it."""
         while self._next is not None:
             end = len(self._next) if border is None else find_key(self._next, border)
-            taken = self._next[:end]
+            prefix = self._next[:end]
             self.held = max(0, self.held - end)
             if end < len(self._next):
                 self._next = self._next[end:]
-                if taken:
-                    yield taken
+                if prefix:
+                    yield prefix
                 return
             self._next = self._take_block()
-            yield taken
+            yield prefix
 
     def _take_block(self) -> bytes | None:
+        """Returns a copy of the next non-empty block, or None at the end."""
         for block in self._blocks:
-            if made := bytes(block):
-                return made
+            if data := bytes(block):
+                return data
         return None
 
 
 class RunsInMemory:
-    """Takes the runs of a sort buffer in the place of a :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
+    """Collects a sort buffer's runs in memory, in place of a :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
 
     def __init__(self) -> None:
         self.runs: list[SortedRun] = []
@@ -139,12 +140,12 @@ class RunsInMemory:
 
 
 class RunsWithin:
-    """The same for runs that may need more memory than there is. Then a file takes them, and those before.
+    """Collects a sort buffer's runs in memory, and moves all of them to a file once they exceed a budget.
 
     Args:
-        memory: bytes that they may take.
-        path: of the file. It is removed as soon as it is complete, and stays open until the runs were read: after a
-            crash, snapshots and the input have all of it.
+        memory: the memory budget in bytes.
+        path: the spill file. It is unlinked once complete, and stays open until the runs are read. After a crash, the
+            checkpoint and the input rebuild its contents.
     """
 
     def __init__(self, memory: int, path: bytes) -> None:
@@ -155,37 +156,37 @@ class RunsWithin:
         self._writer: RunWriter | None = None
 
     def segment(self, partition: int, blocks: Iterable[Buffer], count: Callable[[], int]) -> None:
-        """Takes a run."""
+        """Adds a run, spilling all runs if the budget is exceeded."""
         if self._writer is None:
             run = run_in_memory(blocks)
             self._runs.append((run, count()))
-            if sum(one.held for one, _ in self._runs) <= self._memory:
+            if sum(buffered_run.held for buffered_run, _ in self._runs) <= self._memory:
                 return
             self._writer = self._file.enter_context(RunWriter(self._path, 1, kind="states", sync=False))
-            for one, records in self._runs:
-                self._writer.segment(0, one.take(None), functools.partial(int, records))
+            for buffered_run, records in self._runs:
+                self._writer.segment(0, buffered_run.take(None), functools.partial(int, records))
             self._runs.clear()
         else:
             self._writer.segment(0, blocks, count)  # type: ignore[arg-type]
 
     def finish(self) -> list[SortedRun]:
-        """Returns the runs."""
+        """Completes the spill file, if there is one, and returns all runs."""
         if self._writer is None:
             return [run for run, _ in self._runs if not run.is_empty]
         self._file.close()
-        found = [run_of(self._path, segment) for segment in range(self._writer.segments)]
+        runs = [run_of(self._path, segment) for segment in range(self._writer.segments)]
         os.unlink(self._path)
-        return found
+        return runs
 
 
 def run_in_memory(blocks: Iterable[Buffer]) -> SortedRun:
-    """Returns a run of copies of blocks."""
-    kept = [bytes(block) for block in blocks]
-    return SortedRun(kept, sum(map(len, kept)))
+    """Returns an in-memory run with copies of the blocks."""
+    copies = [bytes(block) for block in blocks]
+    return SortedRun(copies, sum(map(len, copies)))
 
 
 def run_of(path: bytes, segment: int) -> SortedRun:
-    """Returns a run in a run file. The file may be removed while it is read."""
+    """Opens a segment of a run file as a run. The file may be unlinked while it is read."""
     reader = RunReader(path)
 
     def blocks() -> Iterator[bytes | memoryview]:
@@ -203,5 +204,5 @@ def write_run(path: bytes, merge: Merge, kind: str) -> list[SortedRun]:
 
 
 def runs_in(path: bytes, count: int) -> list[StateRun]:
-    """Returns the segments of a run file as a snapshot names them."""
-    return [StateRun(os.path.basename(path).decode(), one) for one in range(count)]
+    """Returns checkpoint entries for the first ``count`` segments of a run file."""
+    return [StateRun(os.path.basename(path).decode(), segment) for segment in range(count)]

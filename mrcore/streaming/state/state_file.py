@@ -1,4 +1,4 @@
-"""A file with the state of Python code, which is only read again as it was written."""
+"""Checksummed files for the state of Python code."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from mrcore.storage.filesystem.small_files import replace_file
 
 
 def write_state(path: bytes, data: bytes) -> None:
-    """Writes a new file. It is not durable yet."""
+    """Writes data and its checksum to a new file, without syncing it."""
     replace_file(path, seal(data), sync=False)
 
 
 def read_state(path: bytes) -> bytes:
-    """Returns what :func:`write_state` wrote.
+    """Returns the data that :func:`write_state` wrote.
 
     Raises:
-        CorruptionError: the file is damaged or gone.
+        CorruptionError: the file is corrupt or missing.
     """
     data = read_sealed(path)
     if data is None:

@@ -1,4 +1,4 @@
-"""Totals in a run file, where they are looked up in the order of their keys."""
+"""Looks up running totals in a run file, in key order."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.run_footer import Segment
 
 INDEX_BYTES = 1 << 20
-"""Most bytes of the keys by which the blocks of a run are found."""
+"""The maximum total size of the keys in a run's sparse block index."""
 
 
 class StoredTotals:
-    """A segment of a run file. The file may be removed meanwhile.
+    """A segment of a run file with a lazily built sparse index. The file may be unlinked while open.
 
     Attributes:
-        name: of the file.
-        number: of the segment.
-        size: bytes of its records.
+        name: the file's name.
+        number: the segment's index.
+        size: the uncompressed size of its records in bytes.
     """
 
     def __init__(self, path: bytes, number: int) -> None:
@@ -34,7 +34,7 @@ class StoredTotals:
         self._reader = RunReader(path)
         self._segment = self._reader.segment(number)
         self.size = self._segment.raw_bytes
-        self._keys: list[bytes] = []  # the first one of each place, when it is known
+        self._keys: list[bytes] = []  # the index: the first key of each range of blocks
         self._places: list[Segment] = []
 
     def blocks(self) -> Iterator[bytes | memoryview]:
@@ -42,23 +42,23 @@ class StoredTotals:
         return self._reader.blocks(self._segment)
 
     def find(self, wanted: bytes) -> Iterator[bytes]:
-        """Yields the records whose keys are among sorted records. Blocks that have none of them are not read."""
+        """Yields the records whose keys occur in the sorted block ``wanted``, skipping blocks without such keys."""
         if not self._keys:
             self._look()
         kind = self._reader.kind
-        at = 0
+        offset = 0
         for index in range(max(0, bisect_right(self._keys, first_key(wanted)) - 1), len(self._keys)):
             is_last = index + 1 == len(self._keys)
-            end = len(wanted) if is_last else seek(wanted, at, self._keys[index + 1], kind)
-            if end > at:
+            end = len(wanted) if is_last else seek(wanted, offset, self._keys[index + 1], kind)
+            if end > offset:
                 for block in self._reader.blocks(self._places[index]):
-                    yield match(block, wanted[at:end], kind)
-            at = end
-            if at == len(wanted):
+                    yield match(block, wanted[offset:end], kind)
+            offset = end
+            if offset == len(wanted):
                 return
 
     def _look(self) -> None:
-        """Notes where blocks are, and with which keys they begin; only every so many, if the keys are too large."""
+        """Indexes each block by its first key; only every 2nd, 4th, ... block if the keys exceed ``INDEX_BYTES``."""
         segment = self._segment
         stride = 1
         size = 0
@@ -70,11 +70,13 @@ class StoredTotals:
                 self._keys = self._keys[::2]
                 stride = 2 * stride
                 size = sum(map(len, self._keys))
-        found = [(at, raw_size) for at, raw_size, _ in self._reader.block_sizes(segment)]
-        starts = [*[at for at, _ in found[::stride]], segment.offset + segment.size]
-        for number, (at, end) in enumerate(itertools.pairwise(starts)):
-            sizes = [raw_size for _, raw_size in found[number * stride : (number + 1) * stride]]
-            self._places.append(segment._replace(offset=at, size=end - at, raw_bytes=sum(sizes), block_max=max(sizes)))
+        block_sizes = [(offset, raw_size) for offset, raw_size, _ in self._reader.block_sizes(segment)]
+        starts = [*[offset for offset, _ in block_sizes[::stride]], segment.offset + segment.size]
+        for number, (offset, end) in enumerate(itertools.pairwise(starts)):
+            sizes = [raw_size for _, raw_size in block_sizes[number * stride : (number + 1) * stride]]
+            self._places.append(
+                segment._replace(offset=offset, size=end - offset, raw_bytes=sum(sizes), block_max=max(sizes))
+            )
 
     def close(self) -> None:
         """Closes the file."""

@@ -1,7 +1,7 @@
-"""The tables with which a stream joins its rows: files in its state, which its workers map.
+"""The lookup tables of a stream's joins: files in the state directory, which workers memory-map.
 
-Each has a *version*, a number that no other table of the stream has had. The journal says which versions each epoch has
-used, so a replay joins with the same rows, whatever has become of the files that the table was read from.
+Each file has a *version*, a number that is unique within the stream. The journal records the versions that each epoch
+used, so a replay joins with the same rows even if the table's source files have changed.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Lookup
 
 TABLES = b"tables"
-"""The folder in the state."""
+"""The subdirectory of the state that holds the table files."""
 
 TABLES_SHARE = 3
 """All tables together may take a third of a stream's memory."""

@@ -1,8 +1,9 @@
-"""The groups of rows in open windows: what a worker of a stream keeps of them, and the rows that come out.
+"""A worker's state for open tumbling and sliding windows, and the rows that they emit.
 
-The states of groups are those of batch jobs, and are folded when windows close, as a reduce task folds them. So both
-give the same rows. Rows that are on time are grouped by pane (:mod:`mrcore.streaming.state.pane_tables`), and all
-others by window, as a map task does it. In between are sorted runs: what had no room, or was written down.
+The aggregate states are the same as in batch jobs, and are merged when a window closes, as in a reduce task. Streams
+and batch jobs therefore produce the same rows. On-time rows are grouped by pane
+(:mod:`mrcore.streaming.state.pane_tables`), and all other rows by window, as in a map task. Groups that were spilled or
+checkpointed wait in sorted runs.
 """
 
 from __future__ import annotations
@@ -42,16 +43,16 @@ if TYPE_CHECKING:
     from mrcore.windowing.lattice import Layout
 
 UNCOUNTED = ("float", "string", "json", "binary")
-"""Types of values that are no whole numbers."""
+"""Types that are not stored as integers, and so cannot index a dense table."""
 RUNS_MAX = 16
-"""Most runs that wait for their windows to close. More are merged into one."""
+"""The maximum number of runs that wait for their windows to close. More runs are merged into one."""
 
 
 class Closing:
-    """Windows that close: the records of their groups in blocks, or their rows. Only one of both can be read.
+    """The contents of closing windows. Either iterate it for blocks of records or read ``rows``, but not both.
 
     Attributes:
-        rows: in batches, each valid until the next one.
+        rows: batches of result rows, each valid until the next is requested.
     """
 
     def __init__(self, records: Iterator[Buffer], rows: Iterator[Columns]) -> None:
@@ -63,19 +64,20 @@ class Closing:
 
 
 class WindowState:
-    """Groups of rows in windows of a fixed size.
+    """The aggregate states of fixed-size windows.
 
     Args:
-        grouping: its key begins with the bounds of the windows.
-        step: the windows.
-        overlap: size and distance of windows that overlap, if rows come once for all of theirs; else zeros.
-        memory: bytes that it may hold.
+        grouping: the aggregation, whose key begins with the window bounds.
+        step: the definition of the windows.
+        overlap: the size and slide of overlapping windows, if each row is added once for all its windows; otherwise
+            zeros.
+        memory: the memory budget in bytes.
 
     Attributes:
         closed: the watermark up to which windows have closed.
-        states: of the groups.
-        panes: takes rows by pane. None: all rows come with windows, because these are days of a zone, or because the
-            aggregates need all values in an order.
+        states: the layout of the aggregate states.
+        panes: the per-pane fast path. None if all rows are grouped by window, because the windows are calendar days in
+            a time zone, or because the aggregates need all values in order.
     """
 
     def __init__(self, grouping: Grouping, step: Windows, overlap: tuple[int, int], memory: int) -> None:
@@ -88,17 +90,17 @@ class WindowState:
         self.panes: PaneTables | None = None
         if not has_series and not step.zone:
             by = [grouping.index_of(name) for name in grouping.by[2:]]
-            is_counted = len(by) == 1 and grouping.type_of(grouping.by[2]) not in UNCOUNTED
-            self.panes = PaneTables(by, self.states, lattice, memory * 3 // 4, is_counted=is_counted)
-        tables = memory * 5 // 8 if self.panes is None else memory // 4
-        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(tables, grouper_least(1)), overlap))
+            has_integer_key = len(by) == 1 and grouping.type_of(grouping.by[2]) not in UNCOUNTED
+            self.panes = PaneTables(by, self.states, lattice, memory * 3 // 4, is_counted=has_integer_key)
+        grouper_bytes = memory * 5 // 8 if self.panes is None else memory // 4
+        self._grouper = Grouper(GroupScheme(grouping, 1, None, max(grouper_bytes, grouper_least(1)), overlap))
         keys = [grouping.type_of(name) for name in grouping.by]
         self._reader = GroupReader(keys, self.states, layout.results, apart=has_series)
         self._runs: list[SortedRun] = []
-        self._runs_max = memory // 4  # bytes of them in memory
+        self._runs_max = memory // 4  # the memory budget for the runs, in bytes
         self._table = RunsInMemory()
         self._is_clean = True  # whether the grouper is empty
-        self._restored: RunFile | None = None  # the last one
+        self._restored: RunFile | None = None  # the file most recently restored from
         self.closed = TIME_MIN
         self._grouper.begin(self._table, 0)
 
@@ -114,7 +116,7 @@ class WindowState:
 
     @property
     def next_due(self) -> int:
-        """The least watermark at which a window closes that is open now."""
+        """The least watermark at which a currently open window closes."""
         return TIME_MIN + 1 if self.closed == TIME_MIN else self._layout.end_after(self.closed + 1) - 1
 
     def add(self, columns: Columns) -> None:
@@ -124,7 +126,7 @@ class WindowState:
 
     @property
     def is_full(self) -> bool:
-        """Whether sorted runs take more memory than they may, so that :meth:`spill` should be called."""
+        """Whether the sorted runs exceed their memory budget, so that :meth:`spill` should be called."""
         panes = self.panes
         if panes is not None and panes.has_sorted:
             panes.has_sorted = False
@@ -137,11 +139,11 @@ class WindowState:
         return sum(run.held for run in (*self._runs, *self._table.runs))
 
     def close(self, watermark: int) -> Closing:
-        """Returns the windows that end up to a watermark, by bounds and keys. They are forgotten as they are read."""
+        """Returns the windows that close at ``watermark``, sorted by bounds and key. Reading removes them."""
         return Closing(self._records(watermark), self._rows(watermark))
 
     def rows(self, closed: Sequence[Iterable[Buffer]]) -> Iterator[Columns]:
-        """Returns the rows of what :meth:`close` has returned, of one worker or of several."""
+        """Returns the result rows for the values that :meth:`close` returned in one or more workers."""
         if len(closed) == 1 and isinstance(closed[0], Closing):
             return closed[0].rows
         return self._rows_of(closed[0] if len(closed) == 1 else self._merge(closed))
@@ -152,7 +154,7 @@ class WindowState:
         yield from self._reader.finish()
 
     def _rows(self, watermark: int) -> Iterator[Columns]:
-        """Yields the rows of windows that close. If their groups are in one table, these need not become records."""
+        """Yields the rows of closing windows, directly from the table if a single one holds a window's groups."""
         before, runs, panes = self._begin_closing(watermark)
         if panes is None or runs or self._reader.is_gathered:
             yield from self._rows_of(self._merged(before, runs))
@@ -166,11 +168,12 @@ class WindowState:
         panes.forget(self.closed)
 
     def _records(self, watermark: int) -> Iterator[Buffer]:
+        """Yields the sorted records of the windows that close at ``watermark``."""
         before, runs, _ = self._begin_closing(watermark)
         yield from self._merged(before, runs)
 
     def _begin_closing(self, watermark: int) -> tuple[int, list[Iterable[bytes]], PaneTables | None]:
-        """Moves the watermark on. Returns what it was, the runs with records that are due, and the panes."""
+        """Advances the watermark. Returns its previous value, the due records of each run, and the panes."""
         before = self.closed
         self.closed = max(self.closed, watermark)
         self._empty_table()
@@ -178,52 +181,52 @@ class WindowState:
         return before, [run.take(border) for run in self._runs if run.begins_before(border)], self.panes
 
     def _merged(self, before: int, runs: list[Iterable[bytes]]) -> Iterator[Buffer]:
-        """Yields the records of windows that close, which are in runs and panes."""
+        """Yields the merged records of closing windows from runs and panes, then compacts the remaining runs."""
         if self.panes is not None:
             runs.append(self.panes.close(before, self.closed))
         yield from runs[0] if len(runs) == 1 else self._merge(runs)
         self._runs = [run for run in self._runs if not run.is_empty]
-        if len(held := [run for run in self._runs if run.held]) > RUNS_MAX:
-            merged = run_in_memory(self._merge([run.take(None) for run in held]))
+        if len(in_memory := [run for run in self._runs if run.held]) > RUNS_MAX:
+            merged = run_in_memory(self._merge([run.take(None) for run in in_memory]))
             self._runs = [merged, *(run for run in self._runs if not run.is_empty)]
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         """Writes the state of all open windows; see :meth:`mrcore.streaming.operators.base.StatefulOperator.write`.
 
-        Rows that came by pane are written in slices, and all others at once.
+        Pane tables are written in short time slices, and all other groups at once.
         """
         yield from runs_in(path, self._write_runs(path, []))
         if self.panes is not None:
             yield from self.panes.write(path[:-4] + b"-panes.run")
 
     def spill(self, paths: SpillPaths) -> None:
-        """Writes sorted runs into files that the next snapshot can name."""
+        """Spills sorted runs to files that the next checkpoint can refer to."""
         if self.panes is not None:
             self.panes.spill(paths.next())
         if self._held > self._runs_max:
-            stored = [one for one in self._runs if not one.held]
-            self._write_runs(paths.next(), stored if len(stored) <= RUNS_MAX else [])
+            on_disk = [run for run in self._runs if not run.held]
+            self._write_runs(paths.next(), on_disk if len(on_disk) <= RUNS_MAX else [])
 
-    def _write_runs(self, path: bytes, kept: list[SortedRun]) -> int:
-        """Makes a run in a new file of all runs but some. Returns how many are in the file: one, or none."""
+    def _write_runs(self, path: bytes, excluded: list[SortedRun]) -> int:
+        """Merges all runs except ``excluded`` into a new file. Returns the number of runs written: 0 or 1."""
         self._empty_table()
-        if len(self._runs) == len(kept):
+        if len(self._runs) == len(excluded):
             return 0
-        written = write_run(path, self._merge([run.take(None) for run in self._runs if run not in kept]), "states")
-        self._runs = [*kept, *written]
+        written = write_run(path, self._merge([run.take(None) for run in self._runs if run not in excluded]), "states")
+        self._runs = [*excluded, *written]
         return len(written)
 
     def empty(self) -> Merge:
-        """Returns the records of all open windows, sorted, and forgets them."""
+        """Returns the sorted records of all open windows, and removes them."""
         self._empty_table()
-        runs: list[Iterable[bytes]] = [one.take(None) for one in self._runs]
+        runs: list[Iterable[bytes]] = [run.take(None) for run in self._runs]
         if self.panes is not None:
             runs.append(self.panes.close(self.closed, TIME_MAX))
         self._runs = []
         return self._merge(runs)
 
     def restore(self, runs: list[SortedRun], watermark: int) -> None:
-        """Takes back what :meth:`write` wrote, when windows up to a watermark had closed."""
+        """Restores runs that :meth:`write` wrote, skipping the windows that have closed at ``watermark``."""
         self.closed = max(self.closed, watermark)
         border = self.border(self.closed)
         for run in runs:
@@ -232,7 +235,7 @@ class WindowState:
         self._runs += [run for run in runs if not run.is_empty]
 
     def restore_any(self, path: bytes, segment: int, watermark: int) -> None:
-        """The same for a run that :meth:`write` has named. It may be that of a pane."""
+        """Restores one checkpointed run, which holds either window records (partition 0) or a pane."""
         if self._restored is None or self._restored.path != path:
             self._restored = RunFile(path)
         if self._restored.reader.segment(segment).partition == 0:
@@ -243,12 +246,13 @@ class WindowState:
         self.panes.restore(PaneRun(self._restored, segment), self.closed)
 
     def border(self, watermark: int) -> bytes | None:
-        """Returns the key before which windows end up to a watermark; None: all do."""
+        """Returns the key prefix of the first window still open at ``watermark``, or None if all have closed."""
         if watermark == TIME_MAX:
             return None
         return window_key(*self._layout.window(self._layout.end_after(watermark + 1)))
 
     def _empty_table(self) -> None:
+        """Moves the grouper's contents into sorted runs."""
         if not self._is_clean:
             self._grouper.finish()
             self._runs += self._table.runs

@@ -1,8 +1,8 @@
-"""A view: the newest rows of a stream in memory, for whoever asks for a key.
+"""An in-memory view: the latest rows of a stream, for lookup by key.
 
-A view belongs to the state of its stream. Snapshots have what has changed since the last one, and after a crash the
-epochs behind the last snapshot come once more. Until then nobody gets an answer, so that no answer is older than one
-before the crash.
+A view is part of its stream's state. Each checkpoint stores the changes since the previous one, and after a crash the
+epochs after the last checkpoint are replayed. Queries block until the replay is complete, so that no answer is older
+than one given before the crash.
 """
 
 from __future__ import annotations
@@ -35,18 +35,20 @@ if TYPE_CHECKING:
 V = TypeVar("V")
 PIECE_ROWS = 1 << 13
 PIECE_BYTES = 8 << 20
-"""Most single rows in a file of a snapshot, and about how much text of blocks. Nobody gets an answer while a file
-is put together."""
+"""The limits of one checkpoint file: the number of single rows, and the approximate bytes of block text.
+
+Queries block while a file is being assembled.
+"""
 FILES_MAX = 4096
-"""Most files of a view. If a snapshot would have more, it gets all rows anew."""
+"""The maximum number of a view's checkpoint files. A checkpoint that would have more rewrites all rows."""
 
 
 class ViewRequest(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What somebody wants of a view.
+    """A query of a view: a point lookup or a range scan.
 
     Attributes:
-        key: the row of this one; None: those from ``start`` on, up to ``stop`` without it.
-        limit: most rows.
+        key: the key to look up; None scans the range ``[start, stop)``.
+        limit: the maximum number of rows of a scan.
     """
 
     key: bytes | None = None
@@ -59,9 +61,9 @@ class ViewAnswer(msgspec.Struct, frozen=True):
     """Rows of a view, all as of one epoch.
 
     Attributes:
-        size: how many rows the view has.
-        form: what they are like.
-        rows: keys and the text of rows.
+        size: the total number of rows in the view.
+        form: the view's schema.
+        rows: (encoded key, row text) pairs.
     """
 
     epoch: int
@@ -71,12 +73,12 @@ class ViewAnswer(msgspec.Struct, frozen=True):
 
 
 class _Kept(msgspec.Struct, array_like=True):
-    """A file of a snapshot.
+    """The contents of one checkpoint file of a view.
 
     Attributes:
-        forgotten: rows of windows that ended before this time are no longer wanted, if earlier files have them.
+        forgotten: rows in earlier files have expired if their window ended before this time.
         text: the rows of blocks.
-        changes: those of single rows.
+        changes: the changes to single rows.
     """
 
     forgotten: int
@@ -85,10 +87,10 @@ class _Kept(msgspec.Struct, array_like=True):
 
 
 class _File(NamedTuple):
-    """What is known of such a file.
+    """A summary of one checkpoint file of a view.
 
     Attributes:
-        end: nobody wants it when all windows that ended up to this time are forgotten.
+        end: the file is obsolete once all windows that end up to this time have expired.
     """
 
     rows: int
@@ -96,12 +98,12 @@ class _File(NamedTuple):
 
 
 class ViewEnd(NamedTuple):
-    """The rows of a :class:`mrcore.streaming.sinks.served_end.ServedEnd`, which can be asked for by key.
+    """The name, key and retention of the view in a :class:`mrcore.streaming.sinks.served_end.ServedEnd`.
 
     Attributes:
-        view: its name.
-        key: the columns that name a row; empty for pairs of a word and its number.
-        keep_us: for how long behind their windows' ends rows are kept; None: for ever.
+        view: the view's name.
+        key: the key columns; empty for (word, count) pairs.
+        keep_us: how long rows are retained after their window's end; None means forever.
     """
 
     view: str
@@ -118,10 +120,10 @@ class ViewEnd(NamedTuple):
 
 
 def view_of(views: Mapping[str, V], name: str) -> V:
-    """Returns the view of a name; without a name, the only one.
+    """Returns the view with the given name, or the only view if the name is empty.
 
     Raises:
-        UsageError: there is none, or several.
+        UsageError: there is no such view, or the name is empty and there are several.
     """
     if name in views or (not name and len(views) == 1):
         return views[name or next(iter(views))]
@@ -131,7 +133,7 @@ def view_of(views: Mapping[str, V], name: str) -> V:
 
 
 class ViewSink:
-    """The part in memory of a :class:`mrcore.streaming.sinks.served_end.ServedSink`, which takes the rows of epochs."""
+    """The in-memory part of a :class:`mrcore.streaming.sinks.served_end.ServedSink`; it also answers queries."""
 
     def __init__(self, end: ViewEnd, place: SinkPlace) -> None:
         self.view = end.view
@@ -142,8 +144,8 @@ class ViewSink:
         self._form = ViewForm(place.files.columns, end.key, place.files.form == "pairs")
         self._text = row_text(self._form)
         self._table = ViewTable(place.memory, BlockStore(place.state, row_text(self._form)))
-        self._mark = f"-view{place.number}-"  # in the names of its files
-        self._forgotten = TIME_MIN  # as of the last file
+        self._mark = f"-view{place.number}-"  # identifies this view's checkpoint files by name
+        self._forgotten = TIME_MIN  # the expiry time in the last checkpoint file
         self._files = {name: self._restore(name) for name in place.kept if self._mark in name}
         self._table.take_changes()
         self._table.take_blocks()
@@ -154,29 +156,30 @@ class ViewSink:
         self._note_epoch(place.epoch)
 
     def _restore(self, name: str) -> _File:
-        """Takes back a file of the last snapshot."""
-        kept = msgspec.msgpack.decode(read_state(os.path.join(self._runs, name.encode())), type=_Kept)
-        blocks = self._text.blocks(kept.text, has_head=False) if kept.text else []
-        assert blocks is not None, "rows that were in blocks are so again"
-        self._table.restore(kept.changes, blocks, kept.forgotten)
-        self._forgotten = kept.forgotten
-        return _about(blocks, kept.changes, kept.forgotten)
+        """Loads a file of the last checkpoint into the table, and returns its summary."""
+        contents = msgspec.msgpack.decode(read_state(os.path.join(self._runs, name.encode())), type=_Kept)
+        blocks = self._text.blocks(contents.text, has_head=False) if contents.text else []
+        assert blocks is not None, "expected the checkpointed block text to be in key order"
+        self._table.restore(contents.changes, blocks, contents.forgotten)
+        self._forgotten = contents.forgotten
+        return _about(blocks, contents.changes, contents.forgotten)
 
     def _note_epoch(self, epoch: int) -> None:
+        """Records the last applied epoch, and unblocks queries once the replay is complete."""
         self._epoch = epoch
         if epoch >= self._whole_epoch:
             self._is_whole.set()
 
     @property
     def is_whole(self) -> bool:
-        """Whether it has all rows that it had before the stream was started."""
+        """Whether the view again has all rows that it had before the restart."""
         return self._epoch >= self._whole_epoch
 
     def ask(self, request: ViewRequest) -> ViewAnswer:
-        """Answers as of the last epoch. It waits for what comes once more after a crash.
+        """Answers a query as of the last epoch, waiting first for the replay after a crash.
 
         Raises:
-            MrcoreError: the stream has ended before that had come.
+            MrcoreError: the stream ended before the replay was complete.
         """
         self._is_whole.wait()
         if not self.is_whole:
@@ -190,19 +193,20 @@ class ViewSink:
             return ViewAnswer(self._epoch, len(self._table), self._form, rows)
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
+        """Applies an epoch's staged files to the view unless it has them, and removes the files."""
         if epoch > self._epoch:
-            paths = [os.path.join(self.staged, one.name.encode()) for one in outputs]
-            single = list[bytes]()
+            paths = [os.path.join(self.staged, output.name.encode()) for output in outputs]
+            unordered_paths = list[bytes]()
             files = list[list[Block]]()
             for path in paths:
                 blocks = self._text.blocks(b"".join(pieces_of_part(path)), has_head=True)
                 if blocks is None:
-                    single.append(path)
+                    unordered_paths.append(path)
                 else:
                     files.append(blocks)
             merged = merge_files(files, self._text)
             with self._lock:
-                for path in single:
+                for path in unordered_paths:
                     self._table.apply(self._text.changes(path))
                 for blocks in files if merged is None else [merged]:
                     self._table.add(blocks)
@@ -212,42 +216,49 @@ class ViewSink:
         remove_epoch(self.staged, outputs)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
+        """Writes the changes since the last checkpoint in the background, and returns all current file names."""
         changes = self._table.take_changes()
-        (blocks, forgotten) = self._table.take_blocks()
-        self._files = {name: file for name, file in self._files.items() if file.end >= forgotten}
+        (blocks, expired_before) = self._table.take_blocks()
+        self._files = {name: file for name, file in self._files.items() if file.end >= expired_before}
         rows = sum([file.rows for file in self._files.values()]) + len(changes) + sum(map(len, blocks))
+        # Rewrite everything if most stored rows are obsolete, or there are too many files.
         if rows > 2 * len(self._table) + PIECE_ROWS or len(self._files) >= FILES_MAX:
             changes = self._table.all_rows()
-            (blocks, forgotten) = self._table.take_blocks(all_of_them=True)
+            (blocks, expired_before) = self._table.take_blocks(all_of_them=True)
             self._files = {}
         pieces: list[tuple[list[Block], list[Change]]] = [(group, []) for group in _groups_of(blocks)]
-        pieces += [([], changes[at : at + PIECE_ROWS]) for at in range(0, len(changes), PIECE_ROWS)]
-        if not pieces and self._files and forgotten > self._forgotten:
+        pieces += [([], changes[start : start + PIECE_ROWS]) for start in range(0, len(changes), PIECE_ROWS)]
+        if not pieces and self._files and expired_before > self._forgotten:
+            # An empty file records the new expiry time.
             pieces = [([], [])]
-        for number, (group, some) in enumerate(pieces):
+        for number, (group, piece_changes) in enumerate(pieces):
             name = f"{epoch:012}{self._mark}{number}"
-            self._files[name] = _about(group, some, forgotten)
-            self._forgotten = forgotten
-            self._do_beside(functools.partial(self._write, name, group, some, forgotten))
+            self._files[name] = _about(group, piece_changes, expired_before)
+            self._forgotten = expired_before
+            self._do_beside(functools.partial(self._write, name, group, piece_changes, expired_before))
         return tuple(self._files)
 
-    def _write(self, name: str, blocks: list[Block], changes: list[Change], forgotten: int) -> None:
-        """Writes a file of a snapshot. What has been forgotten meanwhile is so after a restart, too."""
-        with self._lock:  # a block on disk may be read for somebody who asks
+    def _write(self, name: str, blocks: list[Block], changes: list[Change], expired_before: int) -> None:
+        """Writes one checkpoint file. Rows that have expired in the meantime stay expired after a restart."""
+        with self._lock:  # a query may be loading a block from disk
             text = b"".join([block.text for block in blocks])
-        write_state(os.path.join(self._runs, name.encode()), msgspec.msgpack.encode(_Kept(forgotten, text, changes)))
+        write_state(
+            os.path.join(self._runs, name.encode()), msgspec.msgpack.encode(_Kept(expired_before, text, changes))
+        )
 
     def leave(self) -> None:
+        """Unblocks the queries that are waiting for the replay."""
         self._is_whole.set()
 
 
-def _about(blocks: Sequence[Block], changes: Sequence[Change], forgotten: int) -> _File:
-    end = max([block.end for block in blocks], default=forgotten)
+def _about(blocks: Sequence[Block], changes: Sequence[Change], expired_before: int) -> _File:
+    """Returns the row count and the latest window end of a checkpoint file with these contents."""
+    end = max([block.end for block in blocks], default=expired_before)
     return _File(sum(map(len, blocks)) + len(changes), TIME_MAX if changes else end)
 
 
 def _groups_of(blocks: Iterable[Block]) -> list[list[Block]]:
-    """Returns blocks in groups, whose text has about ``PIECE_BYTES``."""
+    """Splits blocks into groups with about ``PIECE_BYTES`` of text each."""
     groups: list[list[Block]] = []
     size = PIECE_BYTES
     for block in blocks:

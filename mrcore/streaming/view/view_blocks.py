@@ -1,7 +1,7 @@
-"""Rows of a view in the order of their keys, as text: those of windows that have closed.
+"""Stores the rows of closed windows in a view as blocks of text, sorted by key.
 
-Most come in this order, behind all others, and stay as they came. So it takes little time until readers have them, and
-windows that nobody wants any more go at once.
+Most such rows arrive in key order after all existing rows, and never change. They are therefore quick to publish, and
+expired windows are dropped a block at a time.
 """
 
 from __future__ import annotations
@@ -22,24 +22,24 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
 ROWS_LEAST = 256
-"""A block with fewer rows also takes those of the next window. So small windows and sessions take little memory."""
+"""A block with fewer rows also takes the next window's rows, so small windows and sessions need little memory."""
 ROWS_ENOUGH = 1024
-"""A block with so many rows gets no more. So it takes a few milliseconds at most to make single rows of it."""
+"""A block is closed once it has this many rows, so that splitting it into single rows takes a few ms at most."""
 
 
 class Block:
-    """Rows of a window, or of some small ones.
+    """Consecutive rows of one window, or of several small windows, sorted by key.
 
     Args:
-        text: has their lines of CSV.
-        rows: at least one.
+        text: CSV text that contains the rows.
+        rows: the index of the rows in ``text``; not empty.
 
     Attributes:
-        first, last: no row has a key before the first one, or behind the last one.
-        least_end, end: the first end of a window, and the last one.
-        since: rows of windows that ended before this time are forgotten.
-        held: bytes of memory.
-        is_new: whether no snapshot has it.
+        first, last: inclusive bounds on the keys.
+        least_end, end: the earliest and the latest window end.
+        since: rows of windows that ended before this time have expired.
+        held: the memory used, in bytes.
+        is_new: whether the block is not in any checkpoint yet.
     """
 
     __slots__ = (
@@ -76,118 +76,122 @@ class Block:
 
     @property
     def ends_held(self) -> int:
-        """Bytes of memory for the ends of windows."""
+        """The bytes of memory needed for the sorted window ends."""
         return 0 if self.least_end == self.end else 8 * self._count
 
     @property
     def size(self) -> int:
-        """About how many bytes the text has."""
+        """The approximate size of the text in bytes."""
         return len(self._text)
 
     @property
     def text(self) -> bytes:
-        """The lines of the rows."""
+        """The CSV lines of the unexpired rows."""
         return self._text if self.since <= self.least_end else b"".join([row for _, row in self.rows()])
 
     def get(self, key: bytes) -> bytes | None:
-        """Returns the row of a key."""
-        at = self._rows.find(key)
-        is_there = at < len(self._rows) and self._rows.key(at) == key and self._rows.end_of(at) >= self.since
-        return self._row(at) if is_there else None
+        """Returns the row of a key, or None if it is absent or has expired."""
+        index = self._rows.find(key)
+        is_present = index < len(self._rows) and self._rows.key(index) == key and self._rows.end_of(index) >= self.since
+        return self._row(index) if is_present else None
 
     def rows(self, start: bytes | None = None, stop: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
-        """Yields keys and rows from one key on, up to another one without it."""
+        """Yields (key, row) for the unexpired rows with keys in ``[start, stop)``."""
         first = 0 if start is None else self._rows.find(start)
         last = len(self._rows) if stop is None else self._rows.find(stop)
-        for at in range(first, last):
-            if self._rows.end_of(at) >= self.since:
-                yield self._rows.key(at), self._row(at)
+        for index in range(first, last):
+            if self._rows.end_of(index) >= self.since:
+                yield self._rows.key(index), self._row(index)
 
     def ends(self) -> list[int]:
-        """Returns the end of each row's window."""
-        return [end for at in range(len(self._rows)) if (end := self._rows.end_of(at)) >= self.since]
+        """Returns the window end of each unexpired row."""
+        return [end for index in range(len(self._rows)) if (end := self._rows.end_of(index)) >= self.since]
 
     def sorted_ends(self) -> array[int]:
-        """Returns the ends of the windows of all rows that there ever were, in their order."""
+        """Returns the sorted window ends of all rows, including expired rows."""
         if self._ends is None:
-            self._ends = array("q", sorted([self._rows.end_of(at) for at in range(len(self._rows))]))
+            self._ends = array("q", sorted([self._rows.end_of(index) for index in range(len(self._rows))]))
         return self._ends
 
     def forget(self, before: int) -> None:
-        """Forgets the rows of windows that ended before a time."""
+        """Expires the rows of windows that ended before the time ``before``."""
         if before > self.since:
             ends = self.sorted_ends()
             self.since = before
             self._count = len(ends) - bisect_left(ends, before)
 
-    def _row(self, at: int) -> bytes:
-        start, stop = self._rows.span(at)
+    def _row(self, index: int) -> bytes:
+        start, stop = self._rows.span(index)
         return self._text[start - self._begin : stop - self._begin]
 
 
 class BlockReader:
-    """Finds blocks in text.
+    """Parses CSV text into blocks.
 
     Args:
-        types: of all columns of the rows.
-        key: indices of the columns of a key.
-        end: index of the column with the ends of windows.
+        types: the types of all columns.
+        key: the indexes of the key columns.
+        end: the index of the column with the window's end.
     """
 
     def __init__(self, types: Sequence[str], key: Sequence[int], end: int) -> None:
-        wanted = [*key, end]
-        self._columns = Columns([types[index] for index in wanted], msgspec.json.decode)
-        self._reader = CsvReader(self._columns, len(types), wanted, [False] * len(wanted))
+        parsed_columns = [*key, end]
+        self._columns = Columns([types[index] for index in parsed_columns], msgspec.json.decode)
+        self._reader = CsvReader(self._columns, len(types), parsed_columns, [False] * len(parsed_columns))
 
     def read(self, text: bytes, at: int = 0) -> list[Block] | None:
-        """Returns the rows behind an offset of a text, in blocks whose keys ascend; None: they are in another order."""
+        """Returns the rows from offset ``at`` on as blocks, or None if their keys are not ascending."""
         return self._read(text, at, ROWS_LEAST, ROWS_ENOUGH)
 
     def read_one(self, text: bytes) -> Block:
-        """Returns a block again, given its text."""
-        found = self._read(text, 0, len(text), len(text))
-        assert found is not None and len(found) == 1, "its rows are in order"
-        return found[0]
+        """Rebuilds a single block from its text."""
+        blocks = self._read(text, 0, len(text), len(text))
+        assert blocks is not None and len(blocks) == 1, "expected the text of one block, with rows in key order"
+        return blocks[0]
 
-    def _read(self, text: bytes, at: int, least: int, enough: int) -> list[Block] | None:
-        made = list[Block]()
+    def _read(self, text: bytes, offset: int, rows_min: int, rows_target: int) -> list[Block] | None:
+        """Splits text into blocks: at a new window after ``rows_min`` rows, or after about ``rows_target`` rows.
+
+        Returns None if the keys are not ascending.
+        """
+        blocks = list[Block]()
         reader = self._reader
-        rows = self._new(least)
-        reader.begin(text, at)
+        rows = self._new(rows_min)
+        reader.begin(text, offset)
         try:
             while count := reader.read(len(text), len(text), True):
                 offsets = reader.offsets()
-                taken = 0
-                while (taken := rows.add(self._columns, offsets, taken)) < count:
-                    if not _append(made, text, rows):
+                consumed = 0
+                while (consumed := rows.add(self._columns, offsets, consumed)) < count:
+                    if not _append(blocks, text, rows):
                         return None
-                    rows = self._new(least)
-                if len(rows) >= enough:
-                    if not _append(made, text, rows):
+                    rows = self._new(rows_min)
+                if len(rows) >= rows_target:
+                    if not _append(blocks, text, rows):
                         return None
-                    rows = self._new(1)  # the rest of a window stays alone, so that it goes with its window
+                    rows = self._new(1)  # the rest of the window gets its own block, to expire with the window
             assert not reader.fault, reader.fault
         finally:
             reader.end()
-        return made if not len(rows) or _append(made, text, rows) else None
+        return blocks if not len(rows) or _append(blocks, text, rows) else None
 
-    def _new(self, least: int) -> OrderedRows:
-        return OrderedRows(range(self._columns.count - 1), self._columns.count - 1, least)
+    def _new(self, rows_min: int) -> OrderedRows:
+        return OrderedRows(range(self._columns.count - 1), self._columns.count - 1, rows_min)
 
 
-def _append(made: list[Block], text: bytes, rows: OrderedRows) -> bool:
-    """Appends a block of rows. Returns whether there are some, and behind those of the last block."""
-    if not len(rows) or (made and rows.key(0) <= made[-1].last):
+def _append(blocks: list[Block], text: bytes, rows: OrderedRows) -> bool:
+    """Appends rows as a block. Returns False instead if they are empty or do not sort after the last block."""
+    if not len(rows) or (blocks and rows.key(0) <= blocks[-1].last):
         return False
-    made.append(Block(text, rows))
+    blocks.append(Block(text, rows))
     return True
 
 
 class Blocks:
-    """Blocks whose keys ascend.
+    """A list of blocks with ascending, disjoint key ranges.
 
     Attributes:
-        held: bytes of memory.
+        held: the memory used, in bytes.
     """
 
     def __init__(self, blocks: Iterable[Block] = ()) -> None:
@@ -195,7 +199,7 @@ class Blocks:
         self._firsts = list[bytes]()
         self.held = 0
         self._size = 0
-        self._shrunk = 0  # how many of the first ones shrink() has looked at
+        self._shrunk = 0  # how many leading blocks shrink() has processed
         for block in blocks:
             self.append(block)
 
@@ -206,7 +210,7 @@ class Blocks:
         return iter(self._blocks)
 
     def follows(self, block: Block) -> bool:
-        """Whether a block may be the next one."""
+        """Returns whether all keys of ``block`` sort after the existing keys."""
         return not self._blocks or block.first > self._blocks[-1].last
 
     def append(self, block: Block) -> None:
@@ -216,32 +220,33 @@ class Blocks:
         self.held = self.held + block.held
         self._size = self._size + len(block)
 
-    def shrink(self, room: int, put: Callable[[Block], Block]) -> None:
-        """Puts blocks that take less memory in the place of the first ones, until all take no more than ``room``."""
-        while self.held > room and self._shrunk < len(self._blocks):
-            before = self._blocks[self._shrunk]
-            now = put(before)
-            self._blocks[self._shrunk] = now
-            self.held += now.held - before.held
+    def shrink(self, budget: int, spill: Callable[[Block], Block]) -> None:
+        """Replaces the leading blocks with ``spill(block)`` until all blocks fit in ``budget`` bytes."""
+        while self.held > budget and self._shrunk < len(self._blocks):
+            old_block = self._blocks[self._shrunk]
+            new_block = spill(old_block)
+            self._blocks[self._shrunk] = new_block
+            self.held += new_block.held - old_block.held
             self._shrunk += 1
 
     def find(self, key: bytes) -> Block | None:
-        """Returns the block in whose range a key is."""
-        at = bisect_right(self._firsts, key) - 1
-        return self._blocks[at] if at >= 0 and key <= self._blocks[at].last else None
+        """Returns the block whose key range contains ``key``, or None."""
+        index = bisect_right(self._firsts, key) - 1
+        return self._blocks[index] if index >= 0 and key <= self._blocks[index].last else None
 
     def remove(self, block: Block) -> None:
-        """Forgets a block."""
-        at = bisect_left(self._firsts, block.first)
+        """Removes a block."""
+        index = bisect_left(self._firsts, block.first)
         self.held = self.held - block.held
         self._size = self._size - len(block)
-        del self._blocks[at], self._firsts[at]
-        self._shrunk -= at < self._shrunk
+        del self._blocks[index], self._firsts[index]
+        self._shrunk -= index < self._shrunk
 
     def forget(self, before: int) -> None:
-        """Forgets the rows of windows that ended before a time."""
-        began = bisect_left(self._firsts, encode_key([max(before, TIME_MIN), None])[:-1])  # keys begin with a start
-        for block in [block for block in self._blocks[:began] if block.least_end < before]:
+        """Expires the rows of windows that ended before the time ``before``."""
+        # Keys begin with the window's start, so only the leading blocks can have expired rows.
+        started_count = bisect_left(self._firsts, encode_key([max(before, TIME_MIN), None])[:-1])
+        for block in [block for block in self._blocks[:started_count] if block.least_end < before]:
             if block.end < before:
                 self.remove(block)
             else:
@@ -250,11 +255,11 @@ class Blocks:
                 self._size += len(block)
 
     def scan(self, start: bytes | None, stop: bytes | None, limit: int) -> list[tuple[bytes, bytes]]:
-        """Returns the first keys and rows from one key on, up to another one without it."""
-        found = list[tuple[bytes, bytes]]()
+        """Returns up to ``limit`` (key, row) pairs with keys in ``[start, stop)``."""
+        rows = list[tuple[bytes, bytes]]()
         first = 0 if start is None else max(0, bisect_right(self._firsts, start) - 1)
         for block in self._blocks[first:]:
-            if len(found) >= limit or (stop is not None and block.first >= stop):
+            if len(rows) >= limit or (stop is not None and block.first >= stop):
                 break
-            found += itertools.islice(block.rows(start, stop), limit - len(found))
-        return found
+            rows += itertools.islice(block.rows(start, stop), limit - len(rows))
+        return rows

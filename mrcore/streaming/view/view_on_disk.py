@@ -1,7 +1,7 @@
-"""Blocks of a view that do not fit its memory: their text is in files without names, and is read when somebody asks.
+"""Spills a view's blocks to anonymous temporary files, and reads them back on demand.
 
-The windows that ended first go there first, because most questions are about the last ones. To answer one for a key,
-its block is read again as a whole; the last one that was read stays in memory.
+The oldest windows are spilled first, because most queries are for recent windows. A lookup reads the key's whole block,
+and the last block read is cached.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ if TYPE_CHECKING:
     from mrcore.streaming.view.view_rows import RowText
 
 FILE_BYTES = 64 << 20
-"""About how much a file has. Its place on the disk is free when nobody wants any of its blocks."""
+"""The approximate size of a spill file. Its disk space is freed once none of its blocks is referenced."""
 STORED_BYTES = 400
-"""About what a block takes in memory whose text is on disk, beside its first and its last key."""
+"""The approximate memory used by a spilled block, not counting its first and last key."""
 
 
 class _File:
-    """A file without a name, which goes with the last block that is in it."""
+    """An anonymous spill file, which is closed when its last block is garbage-collected."""
 
     def __init__(self, folder: bytes) -> None:
         self._folder = folder
@@ -35,7 +35,7 @@ class _File:
             self._file = tempfile.TemporaryFile(dir=os.fsdecode(folder))  # noqa: SIM115 - see __del__()
 
     def append(self, text: bytes) -> int:
-        """Appends a text, and returns where it is."""
+        """Appends text, and returns its offset."""
         with writing(self._folder):
             self._file.write(text)
             self._file.flush()
@@ -58,7 +58,7 @@ class StoredBlock(Block):
 
     @property
     def size(self) -> int:
-        """Bytes of the text."""
+        """The size of the text in bytes."""
         return self._size
 
     def __init__(self, block: Block, store: BlockStore, file: _File) -> None:
@@ -79,20 +79,20 @@ class StoredBlock(Block):
 
     @property
     def text(self) -> bytes:
-        """The lines of the rows."""
-        is_whole = self._ends is None or len(self._ends) == len(self)
-        return self.read() if is_whole else self._store.load(self).text
+        """The CSV lines of the unexpired rows."""
+        none_expired = self._ends is None or len(self._ends) == len(self)
+        return self.read() if none_expired else self._store.load(self).text
 
     def read(self) -> bytes:
-        """Returns the text that went to disk."""
+        """Returns the text as it was spilled, including rows that have expired since."""
         return self._file.read(self._at, self._size)
 
     def get(self, key: bytes) -> bytes | None:
-        """Returns the row of a key."""
+        """Returns the row of a key, or None if it is absent or has expired."""
         return self._store.load(self).get(key)
 
     def rows(self, start: bytes | None = None, stop: bytes | None = None) -> Iterator[tuple[bytes, bytes]]:
-        """Yields keys and rows from one key on, up to another one without it."""
+        """Yields (key, row) for the unexpired rows with keys in ``[start, stop)``."""
         return self._store.load(self).rows(start, stop)
 
     def ends(self) -> list[int]:
@@ -101,11 +101,11 @@ class StoredBlock(Block):
 
 
 class BlockStore:
-    """Takes blocks to disk.
+    """Spills blocks to disk, and loads them again.
 
     Args:
-        folder: for the files.
-        rows: makes blocks of text. Nobody else may use it, because several threads may ask a view.
+        folder: the directory for spill files.
+        rows: parses text into blocks. It must not be shared, because other threads use it to answer queries.
     """
 
     def __init__(self, folder: bytes, rows: RowText) -> None:
@@ -115,7 +115,7 @@ class BlockStore:
         self._last: tuple[StoredBlock, Block] | None = None
 
     def put(self, block: Block) -> Block:
-        """Returns what takes the place of a block; that is itself if it would not take less memory."""
+        """Spills a block and returns its replacement, or returns the block itself if that would save no memory."""
         if isinstance(block, StoredBlock) or block.held <= _bytes_of(block):
             return block
         if self._file is None or self._file.size >= FILE_BYTES:
@@ -123,11 +123,11 @@ class BlockStore:
         return StoredBlock(block, self, self._file)
 
     def read(self, text: bytes) -> list[Block] | None:
-        """Returns rows in blocks; see :meth:`mrcore.streaming.view.view_rows.RowText.blocks`."""
+        """Parses text into blocks; see :meth:`mrcore.streaming.view.view_rows.RowText.blocks`."""
         return self._rows.blocks(text, has_head=False)
 
     def load(self, stored: StoredBlock) -> Block:
-        """Returns the block as it was."""
+        """Returns a spilled block as an in-memory block, caching the most recent one."""
         if self._last is None or self._last[0] is not stored:
             self._last = stored, self._rows.block(stored.read())
         self._last[1].forget(stored.since)
@@ -135,5 +135,5 @@ class BlockStore:
 
 
 def _bytes_of(block: Block) -> int:
-    """Returns what a block takes in memory when its text is on disk."""
+    """Returns the bytes of memory that a block uses once its text is on disk."""
     return STORED_BYTES + len(block.first) + len(block.last) + block.ends_held

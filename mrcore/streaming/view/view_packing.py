@@ -1,6 +1,6 @@
-"""Makes blocks of a view from rows that came in another way: in files of several workers, or alone.
+"""Builds a view's blocks from the files of several workers, or from single rows.
 
-This takes about a microsecond for each row, so it is only done where blocks do not come as they should be.
+This costs about a microsecond per row, so it is done only if rows do not already arrive as sorted blocks.
 """
 
 from __future__ import annotations
@@ -19,25 +19,21 @@ if TYPE_CHECKING:
     from mrcore.streaming.view.view_rows import RowText
 
 PIECES = 8
-"""How many texts of about ``ROWS_ENOUGH`` rows become blocks at once."""
+"""The number of texts, of about ``ROWS_ENOUGH`` rows each, that are parsed into blocks at once."""
 
 
 def merge_files(files: Sequence[list[Block]], text: RowText) -> list[Block] | None:
-    """Returns the rows of files, each of which is in the order of its keys, in blocks in the order of all keys.
-
-    Returns:
-        None: several files have the same key.
-    """
+    """Merges the sorted blocks of several files into one sorted list; None if a key occurs in several files."""
     if len(files) < 2:
         return [block for blocks in files for block in blocks]
     rows = heapq.merge(*[_rows_of(blocks) for blocks in files])
-    made = list[Block]()
-    while some := b"".join([row for _, row in itertools.islice(rows, PIECES * ROWS_ENOUGH)]):
-        found = text.blocks(some, has_head=False)
-        if found is None or (made and found[0].first <= made[-1].last):
+    merged = list[Block]()
+    while chunk := b"".join([row for _, row in itertools.islice(rows, PIECES * ROWS_ENOUGH)]):
+        chunk_blocks = text.blocks(chunk, has_head=False)
+        if chunk_blocks is None or (merged and chunk_blocks[0].first <= merged[-1].last):
             return None
-        made += found
-    return made
+        merged += chunk_blocks
+    return merged
 
 
 def _rows_of(blocks: Iterable[Block]) -> Iterator[tuple[bytes, bytes]]:
@@ -45,51 +41,56 @@ def _rows_of(blocks: Iterable[Block]) -> Iterator[tuple[bytes, bytes]]:
 
 
 def pack(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes, bytes], store: BlockStore) -> list[Block]:
-    """Puts single rows into blocks, and small blocks together. What is new goes to disk at once.
+    """Packs single rows into blocks, and combines small blocks. New blocks are spilled at once.
 
     Args:
-        blocks: those that there are. None has the key of a single row.
-        keys: of the single rows, in their order.
-        rows: the single rows.
+        blocks: the existing blocks. None of them contains the key of a single row.
+        keys: the sorted keys of the single rows.
+        rows: the single rows by key.
 
     Returns:
-        All blocks; empty: the rows can be in none.
+        All blocks, or an empty list if these rows cannot be stored in blocks.
     """
-    made = list[Block]()
-    near = list[Block | bytes]()
+    packed = list[Block]()
+    pending = list[Block | bytes]()
     for piece in _pieces(blocks, keys, rows):
         is_large = not isinstance(piece, bytes) and len(piece) >= ROWS_LEAST
-        if (is_large or len(near) == PIECES) and not _put_together(near, made, store):
+        if (is_large or len(pending) == PIECES) and not _put_together(pending, packed, store):
             return []
         if isinstance(piece, bytes) or not is_large:
-            near.append(piece)
+            pending.append(piece)
         else:
-            made.append(store.put(piece))
-    return made if _put_together(near, made, store) else []
+            packed.append(store.put(piece))
+    return packed if _put_together(pending, packed, store) else []
 
 
 def _pieces(blocks: Iterable[Block], keys: Sequence[bytes], rows: Mapping[bytes, bytes]) -> Iterator[Block | bytes]:
-    """Yields blocks, and the text of single rows, together with that of the block in whose range they are."""
-    at = 0
+    """Yields blocks and the text of single rows, in key order.
+
+    A block whose key range contains single rows is yielded as text, merged with those rows.
+    """
+    index = 0
     for block in (*blocks, None):
-        until = len(keys) if block is None else bisect_left(keys, block.first, at)
-        for first in range(at, until, ROWS_ENOUGH):
+        until = len(keys) if block is None else bisect_left(keys, block.first, index)
+        for first in range(index, until, ROWS_ENOUGH):
             yield b"".join([rows[key] for key in keys[first : min(until, first + ROWS_ENOUGH)]])
-        at = until if block is None else bisect_right(keys, block.last, until)
-        if at > until and block is not None:
-            yield b"".join([row for _, row in sorted([*block.rows(), *[(key, rows[key]) for key in keys[until:at]]])])
+        index = until if block is None else bisect_right(keys, block.last, until)
+        if index > until and block is not None:
+            yield b"".join(
+                [row for _, row in sorted([*block.rows(), *[(key, rows[key]) for key in keys[until:index]]])]
+            )
         elif block is not None:
             yield block
 
 
-def _put_together(near: list[Block | bytes], made: list[Block], store: BlockStore) -> bool:
-    """Appends what is in ``near``, and empties it. Returns whether that can be in blocks."""
-    if len(near) == 1 and not isinstance(near[0], bytes):
-        made.append(store.put(near[0]))
-    elif near:
-        found = store.read(b"".join([one if isinstance(one, bytes) else one.text for one in near]))
-        if found is None:
+def _put_together(pending: list[Block | bytes], packed: list[Block], store: BlockStore) -> bool:
+    """Moves the ``pending`` pieces to ``packed`` as spilled blocks. Returns False if they cannot form blocks."""
+    if len(pending) == 1 and not isinstance(pending[0], bytes):
+        packed.append(store.put(pending[0]))
+    elif pending:
+        blocks = store.read(b"".join([piece if isinstance(piece, bytes) else piece.text for piece in pending]))
+        if blocks is None:
             return False
-        made += map(store.put, found)
-    near.clear()
+        packed += map(store.put, blocks)
+    pending.clear()
     return True

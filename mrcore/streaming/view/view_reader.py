@@ -1,4 +1,4 @@
-"""Reads a view: in the program that runs its stream, or in another one."""
+"""Reads a view, from the process that runs its stream or from another process."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from mrcore.streaming.view.view import ViewAnswer, ViewRequest
 from mrcore.streaming.view.view_rows import RowText, row_text
 
 SCAN_MAX = 100_000
-"""Most rows of an answer."""
+"""The maximum number of rows that one scan returns."""
 
 
 class ViewSource(Protocol):
-    """Answers what is asked of a view."""
+    """Answers the queries of a view."""
 
     def ask(self, request: ViewRequest) -> ViewAnswer:
         """Returns rows as of one epoch."""
@@ -47,10 +47,10 @@ class StreamView:
         """Returns the value of a key.
 
         Raises:
-            KeyError: it has none.
+            KeyError: the key is not in the view.
         """
-        wanted = self._rows.key_of(key)
-        for _, row in self._source.ask(ViewRequest(key=wanted)).rows:
+        encoded_key = self._rows.key_of(key)
+        for _, row in self._source.ask(ViewRequest(key=encoded_key)).rows:
             return self._rows.value_of(row)
         raise KeyError(key)
 
@@ -87,6 +87,7 @@ class StreamView:
 
     @property
     def _rows(self) -> RowText:
+        """The codec for the view's keys and rows, created from its schema on first use."""
         if self._text is None:
             self._text = row_text(self._source.ask(ViewRequest()).form)
         return self._text

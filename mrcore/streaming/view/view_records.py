@@ -1,4 +1,4 @@
-"""Makes the records of a view in a folder (:mod:`mrcore.views.kinds`) of the lines of a job or an epoch."""
+"""Converts the output lines of a job or an epoch to records of an on-disk view (:mod:`mrcore.views.kinds`)."""
 
 from __future__ import annotations
 
@@ -26,51 +26,52 @@ if TYPE_CHECKING:
 
 
 def pairs_of_epoch(path: bytes) -> Iterator[tuple[Any, Any]]:
-    """Yields the pairs that functions of a stream have made."""
+    """Yields the (key, value) pairs in a staged file written by a stream's user functions."""
     return (parse_line(line, TYPED) for line in lines_of_part(path))
 
 
 def records_of_pairs(pairs: Iterable[tuple[Any, Any]], form: Form) -> Iterator[tuple[bytes, Any]]:
-    """Yields keys and values, given pairs.
+    """Encodes (key, value) pairs as view records.
 
     Raises:
-        UsageError: the view has counts of words, and these are none; or it cannot have such a key.
+        UsageError: a key is not a word although the view counts words, or its type is unsupported.
     """
-    bytes_of = WordKeys().whole if form.kind == "counts" else PairKeys().stored
+    encode_key = WordKeys().whole if form.kind == "counts" else PairKeys().stored
     for key, value in pairs:
-        yield bytes_of(key), value if form.kind == "counts" else pack([key, value])
+        yield encode_key(key), value if form.kind == "counts" else pack([key, value])
 
 
 def records_of_rows(
-    path: bytes, form: Form, more: Sequence[tuple[str, str]] = (), watermark: int = TIME_MAX
+    path: bytes, form: Form, extra_columns: Sequence[tuple[str, str]] = (), watermark: int = TIME_MAX
 ) -> Iterator[tuple[bytes, bytes]]:
-    """Yields keys and values, given a file of CSV. The value of a session that another one has replaced is empty.
+    """Yields the (key, value) view records of a CSV file. A superseded session gets an empty value.
 
     Args:
-        more: names and types of the columns that the file has behind those of the view.
+        extra_columns: the names and types of the file's columns after the view's own.
         watermark: rows of windows that are still open at this time are left out.
 
     Raises:
-        UsageError: a key has objects or lists.
+        UsageError: a key contains objects or lists.
     """
-    names, types = zip(*form.columns, *more, strict=True)
+    names, types = zip(*form.columns, *extra_columns, strict=True)
     keys = RowKeys(form)
     width = len(form.columns)
-    places = [names.index(name) for name in form.key]
+    key_indexes = [names.index(name) for name in form.key]
     end = -1 if watermark == TIME_MAX else names.index(BOUNDS[1])
     replaces = names.index(REPLACES, width) if REPLACES in names[width:] and BOUNDS[0] in form.key else -1
     for columns in CsvPieces(types).read_all(pieces_of_part(path, len(encode_row(names)))):
-        for row in zip(*[columns.values(at) for at in range(len(names))], strict=True):
-            key = tuple([row[at] for at in places])
+        for row in zip(*[columns.values(index) for index in range(len(names))], strict=True):
+            key = tuple([row[index] for index in key_indexes])
             for start, _ in () if replaces < 0 else row[replaces] or ():
-                at = form.key.index(BOUNDS[0])
-                yield keys.whole((*key[:at], datetime.datetime.fromisoformat(start), *key[at + 1 :])), b""
+                index = form.key.index(BOUNDS[0])
+                yield keys.whole((*key[:index], datetime.datetime.fromisoformat(start), *key[index + 1 :])), b""
             if end < 0 or _microseconds(row[end]) - 1 <= watermark:
                 yield keys.whole(key), pack(list(row[:width]))
 
 
 def _microseconds(time: object) -> int:
-    found = counted(time)
-    if found is None:
+    """Returns a window's end as microseconds since 1970, or raises UsageError if it is not a timestamp."""
+    type_and_count = counted(time)
+    if type_and_count is None:
         raise UsageError(f"{BOUNDS[1]} is {time!r}, not a timestamp: do not change that window column")
-    return found[1]
+    return type_and_count[1]

@@ -1,4 +1,4 @@
-"""Rows as a view holds them: the bytes of a key, by which they are in order, and the text that an end has of them."""
+"""The row representation of a view: an encoded key, by which rows are sorted, and the row's staged text."""
 
 from __future__ import annotations
 
@@ -33,16 +33,16 @@ if TYPE_CHECKING:
     from mrcore.streaming.view.view_blocks import Block
 
 REPLACES = "replaces"
-"""The column of sessions that names others whose place a row takes."""
+"""The column of a session's row that lists the earlier sessions that it supersedes."""
 
 
 class ViewForm(msgspec.Struct, frozen=True):
-    """What the rows of a view are like.
+    """The schema of a view.
 
     Attributes:
-        columns: of rows; empty: they are pairs of a word and its number.
-        key: the columns that name a row.
-        has_objects: the pairs have keys and values of any type.
+        columns: the columns of its rows; empty if it holds pairs.
+        key: the key columns.
+        has_objects: whether the pairs have keys and values of any type, rather than words and counts.
     """
 
     columns: tuple[Column, ...] = ()
@@ -51,11 +51,11 @@ class ViewForm(msgspec.Struct, frozen=True):
 
 
 class Change(msgspec.Struct, array_like=True):
-    """A row that is new, or has changed.
+    """An insertion, update or deletion of one row.
 
     Attributes:
-        row: None: the key has no row any more.
-        end: of its window; ``TIME_MIN``: it has none.
+        row: the row's text; None for a deletion.
+        end: the end of the row's window; ``TIME_MIN`` if it has no window.
     """
 
     key: bytes
@@ -64,42 +64,43 @@ class Change(msgspec.Struct, array_like=True):
 
 
 class RowText(Protocol):
-    """Knows the text of rows. By default, they are in no blocks."""
+    """Encodes the keys and parses the row text of one kind of view. By default, blocks are not supported."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
-        """Yields the rows of a file that an end has got."""
+        """Yields a change for each row of a staged file."""
 
     def blocks(self, text: bytes, *, has_head: bool) -> list[Block] | None:
-        """Returns the rows of a text in blocks; None: they are not in the order of their keys, or not of windows.
+        """Parses text into blocks, or returns None if the rows are not window rows in key order.
 
         Args:
-            has_head: it is a file that an end has got. Its rows may take the place of others, and then are in no block.
+            has_head: whether the text is a staged file, with a header. If such rows can supersede others, None is
+                returned.
         """
         return None
 
     def block(self, text: bytes) -> Block:
-        """Returns a block again, given its text."""
-        raise AssertionError("such rows are in no blocks")
+        """Rebuilds a single block from its text."""
+        raise AssertionError("this kind of view does not store its rows in blocks")
 
     def key_of(self, key: Any) -> bytes:
-        """Returns the bytes of a key, or of its first columns."""
+        """Encodes a key, or its leading columns."""
 
     def value_of(self, row: bytes) -> Any:
-        """Returns what a view answers for a key."""
+        """Decodes a row's text into the value that a lookup returns."""
 
     def elements(self, rows: list[tuple[bytes, bytes]]) -> list[Any]:
         """Returns the elements of the dataset, given their keys and text."""
 
 
 def row_text(form: ViewForm) -> RowText:
-    """Returns what knows the text of such rows."""
+    """Returns the key and row codec for a view's schema."""
     if form.columns:
         return _Rows(form)
     return _Pairs() if form.has_objects else _Numbers()
 
 
 class _Numbers(RowText):
-    """Pairs of a word and its number."""
+    """The codec for (word, count) pairs."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
         for line in lines_of_part(path):
@@ -119,7 +120,7 @@ class _Numbers(RowText):
 
 
 class _Pairs(RowText):
-    """Pairs that functions made. A row is the whole line, and text is the same key as its bytes."""
+    """The codec for pairs from user functions. A row is the whole line; a str key equals its UTF-8 bytes."""
 
     def changes(self, path: bytes) -> Iterator[Change]:
         for line in lines_of_part(path):
@@ -130,8 +131,9 @@ class _Pairs(RowText):
             return key.encode() if isinstance(key, str) else key
         text = literal(key, True)
         if text.startswith(PICKLE_MARK):
-            with contextlib.suppress(KeyTypeError, ValueError):  # what no shuffle takes is looked up as it is
-                return literal(decode_key(*encode_pair_key(key)), True)  # equal times and Decimals become one form
+            # A key that a shuffle would reject is looked up unchanged.
+            with contextlib.suppress(KeyTypeError, ValueError):
+                return literal(decode_key(*encode_pair_key(key)), True)  # normalizes equal times and Decimals
         return text
 
     def value_of(self, row: bytes) -> Any:
@@ -142,7 +144,7 @@ class _Pairs(RowText):
 
 
 class _Rows(RowText):
-    """Rows of known columns, as lines of CSV."""
+    """The codec for rows with a schema, stored as CSV lines."""
 
     def __init__(self, form: ViewForm) -> None:
         self._names = tuple([column.name for column in form.columns])
@@ -167,20 +169,23 @@ class _Rows(RowText):
         return self._blocks.read(text, len(encode_row(self._names)) if has_head else 0)
 
     def block(self, text: bytes) -> Block:
-        assert self._blocks is not None, "it was a block before"
+        assert self._blocks is not None, "expected a view whose rows can be stored in blocks"
         return self._blocks.read_one(text)
 
     def _changes_in(self, columns: Columns) -> Iterator[Change]:
-        nothing = [None] * columns.rows
+        """Yields a change for each row of a batch, preceded by deletions of the sessions that it supersedes."""
+        nulls = [None] * columns.rows
         values = [columns.values(index) for index in self._key]
-        ends, replaced = [nothing if at < 0 else columns.values(at) for at in (self._end, self._replaces)]
-        for key, row, end, others in zip(zip(*values, strict=True), self._pieces.lines(), ends, replaced, strict=True):
-            for start, _ in others or ():
+        ends, replaced = [nulls if index < 0 else columns.values(index) for index in (self._end, self._replaces)]
+        for key, row, end, superseded in zip(
+            zip(*values, strict=True), self._pieces.lines(), ends, replaced, strict=True
+        ):
+            for start, _ in superseded or ():
                 yield Change(
                     _bytes_of(
                         [
-                            datetime.fromisoformat(start) if at == self._start else value
-                            for at, value in zip(self._key, key, strict=True)
+                            datetime.fromisoformat(start) if index == self._start else value
+                            for index, value in zip(self._key, key, strict=True)
                         ]
                     ),
                     None,
@@ -194,27 +199,29 @@ class _Rows(RowText):
             names = ", ".join([self._names[index] for index in self._key])
             raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
         try:
-            return _bytes_of([_of_type(self._types[at], value) for at, value in zip(self._key, values, strict=False)])
+            return _bytes_of(
+                [_of_type(self._types[index], value) for index, value in zip(self._key, values, strict=False)]
+            )
         except (TypeError, OverflowError) as error:
             raise UsageError(f"invalid key: {key!r}: {error}") from error
 
     def value_of(self, row: bytes) -> dict[str, Any]:
-        found: dict[str, Any] = self.elements([(b"", row)])[0]
-        return found
+        element: dict[str, Any] = self.elements([(b"", row)])[0]
+        return element
 
     def elements(self, rows: list[tuple[bytes, bytes]]) -> list[Any]:
-        pieces = CsvPieces(self._types)  # of its own, because several threads may ask
+        pieces = CsvPieces(self._types)  # a new parser, because several threads may query at once
         text = b"".join([row for _, row in rows])
-        return [made for columns in pieces.read_all([text]) for made in columns.dicts(self._names)]
+        return [element for columns in pieces.read_all([text]) for element in columns.dicts(self._names)]
 
 
 def _bytes_of(values: Any) -> bytes:
-    """Returns the bytes of some columns, with which the bytes of more columns begin."""
+    """Encodes key values so that the result is a prefix of the encoding of any longer key."""
     return encode_key([*values, None])[:-1]
 
 
 def _of_type(kind: str, value: Any) -> Any:
-    """Returns a value as rows have it in a column."""
+    """Converts a key value to the representation of a column of type ``kind``."""
     if kind == "float" and type(value) is int:
         return float(value)
     if kind in DECIMALS and isinstance(value, int | Decimal):
