@@ -127,9 +127,12 @@ def view_of(views: Mapping[str, V], name: str) -> V:
     """
     if name in views or (not name and len(views) == 1):
         return views[name or next(iter(views))]
-    there = ", ".join(map(repr, views))
-    what = f"no view {name!r}" if name else "several views" if views else "no view"
-    raise UsageError(f"{what}: choose one of {there}" if views else f"{what}: the stream has no mr.View('name') sink")
+    problem = f"no view {name!r}" if name else "no view"
+    if not views:
+        raise UsageError(f"{problem}: the stream has no mr.View('name') sink")
+    if not name:
+        problem = "the stream has several views"
+    raise UsageError(f"{problem}: choose one of {', '.join(map(repr, views))}")
 
 
 class ViewSink:
