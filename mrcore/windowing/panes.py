@@ -1,13 +1,13 @@
-"""Which windows are due when time moves on, and which parts of the state each of them is made of.
+"""Determines which windows fire when the watermark advances, and which state each of them covers.
 
-This module knows no keys and no values. The state of the events of a key is kept in *places*. A place has the events of
-one pane that count in the same windows. Nearly all events of a pane are in its first place. Only one that is late for
-some of its windows has another, so that these do not change.
+This module deals with neither keys nor values. The caller keeps each key's state in buckets (:class:`Place`). A bucket
+holds the events of one pane that count in the same windows. Nearly all events of a pane share one bucket. Only an event
+that is late for some of its windows gets another, so that those windows do not change.
 
-An event is *on time* for a window whose end its partition's watermark had not reached when it came, and *late but kept*
-until the watermark is ``grace`` further. The row of a window that closes has the events that were on time. Those that
-were late but kept change the window's value, and a row that replaces the first one says so. So neither row depends on
-which partition was read first.
+An event is *on time* for a window if its partition's watermark had not reached the window's end when it arrived. It is
+*late but kept* until the watermark has advanced by a further ``grace``. When a window closes, its row covers the
+on-time events. Late but kept events update the window's value, which is emitted as a replacement row. Neither row
+therefore depends on which partition was read first.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 
 class Place(NamedTuple):
-    """Where the state of events is kept.
+    """Identifies a bucket of state: the events of one pane that count in the same windows.
 
     Attributes:
-        pane: of the events' times.
-        kept: end of the first window whose value has them.
-        timely: end of the first window for whose first row they were on time.
-        turn: rises when windows have rows, if these may have others later. So whoever looks at the places that have
-            changed since finds the keys that have changed.
+        pane: the start of the events' pane.
+        kept: the end of the first window whose value includes them.
+        timely: the end of the first window for which they were on time.
+        turn: a generation number, incremented after firings that may be followed by others. The buckets of later
+            generations thus contain exactly the keys that have changed since.
     """
 
     pane: int
@@ -41,11 +41,11 @@ class Place(NamedTuple):
 
 
 class Firing(NamedTuple):
-    """A window whose rows are due: one for each key in ``changed``, with the value of all ``places`` together.
+    """A window that fires: it emits a row for each key in ``changed``, aggregated over all ``places``.
 
     Attributes:
-        kind: ``early``: the window is open; ``on_time``: it closes; ``late``: it is closed and has changed.
-        changed: the places that got events since the last row of this window.
+        kind: ``early`` if the window is open, ``on_time`` if it closes, or ``late`` if it is closed and has changed.
+        changed: the state buckets that have received events since the window last fired.
     """
 
     window: Window
@@ -55,35 +55,35 @@ class Firing(NamedTuple):
 
 
 def place_of(layout: Layout, grace: int, time: int, watermark: int) -> Place | None:
-    """Returns where an event belongs; None if it is late for all of its windows.
+    """Returns the state bucket of an event, or None if it is too late for all of its windows.
 
     Args:
-        grace: microseconds for which late events still change a window.
-        watermark: of the event's own partition, before the event.
+        grace: the allowed lateness in microseconds.
+        watermark: the watermark of the event's own partition, before the event.
     """
     pane = layout.pane_of(time)
     first = layout.first_end(pane)
     last = layout.last_end(pane)
-    kept = _open_end(layout, first, last, watermark + 1 - grace)
-    return None if kept > last else Place(pane, kept, _open_end(layout, first, last, watermark + 1))
+    first_kept_end = _open_end(layout, first, last, watermark + 1 - grace)
+    return None if first_kept_end > last else Place(pane, first_kept_end, _open_end(layout, first, last, watermark + 1))
 
 
 def _open_end(layout: Layout, first: int, last: int, passed: int) -> int:
-    """Returns the first end of a window behind ``passed``, from ``first`` on; all those behind ``last`` are alike."""
+    """Returns the first window end after ``passed``, clamped from ``first`` to the end that follows ``last``."""
     return first if passed < first else layout.end_after(min(passed, last))
 
 
 class Panes:
-    """The places that have events, and the windows that are due.
+    """Tracks the state buckets that have events, and the windows that are due to fire.
 
     Args:
-        layout: of the windows.
-        grace: microseconds for which late events still change a window.
-        early: whether open windows have rows, too: those that :meth:`look` returns.
-        delta: whether a row has only the events since the last one of its window, instead of all.
+        layout: the positions of the windows.
+        grace: the allowed lateness in microseconds.
+        early: whether open windows fire too, through :meth:`look`.
+        delta: whether a row covers only the events since its window last fired, instead of all.
 
     Attributes:
-        watermark: of all partitions.
+        watermark: the stream's watermark.
     """
 
     def __init__(self, layout: Layout, grace: int = 0, *, early: bool = False, delta: bool = False) -> None:
@@ -95,18 +95,18 @@ class Panes:
         self._turn = 0
         self._panes: list[int] = []  # sorted
         self._places: dict[int, set[Place]] = {}
-        self._fresh: dict[int, set[Place]] = {}  # by the end of an open window: what came since its last row
-        self._late: dict[int, set[Place]] = {}  # by the end of a window: what came late since its last row
+        self._fresh: dict[int, set[Place]] = {}  # by open window's end: buckets changed since it last fired
+        self._late: dict[int, set[Place]] = {}  # by window end: buckets with late events since it last fired
 
     @property
     def due(self) -> int:
-        """The least watermark at which :meth:`advance` returns something; ``TIME_MAX``: there are no open windows."""
+        """The least watermark at which :meth:`advance` fires a window; ``TIME_MAX`` if no window is open."""
         end = self._next_end(self.watermark + 1)
         ends = [*self._late, *([] if end is None else [end])]
         return min(ends, default=TIME_MAX + 1) - 1
 
     def put(self, place: Place) -> Place:
-        """Says that events came, and returns the place where their state has to be."""
+        """Records that a bucket has new events, and returns the current generation's bucket to store them in."""
         place = place._replace(turn=self._turn)
         if place.pane not in self._places:
             insort(self._panes, place.pane)
@@ -121,40 +121,40 @@ class Panes:
         return place
 
     def look(self) -> list[Firing]:
-        """Returns the open windows that have changed since their last row."""
-        found = [self._fire(end, "early", tuple(sorted(places))) for end, places in self._fresh.items()]
+        """Returns an early firing for each open window that has changed since it last fired."""
+        firings = [self._fire(end, "early", tuple(sorted(places))) for end, places in self._fresh.items()]
         self._fresh.clear()
-        self._turn += bool(found)
-        return sorted(found)
+        self._turn += bool(firings)
+        return sorted(firings)
 
     def advance(self, watermark: int) -> list[Firing]:
-        """Moves time on. Returns the windows that close, by their ends, and behind each one what came late for it."""
+        """Advances the watermark, and returns the firings by window end, each on-time firing before its late one."""
         closed = self.watermark
         self.watermark = max(self.watermark, watermark)
-        found = []
+        firings = []
         while (end := self._next_end(closed + 1)) is not None and self._has_passed(end):
             places = self._of_window(end, "on_time")
             fresh = tuple(sorted(self._fresh.pop(end, ())))
             if places:
-                found.append(self._fire(end, "on_time", fresh if self._early and self._delta else places))
+                firings.append(self._fire(end, "on_time", fresh if self._early and self._delta else places))
             closed = end - 1
         due = [end for end in self._late if self._has_passed(end)]
-        found += [self._fire(end, "late", tuple(sorted(self._late.pop(end)))) for end in due]
-        self._turn += bool(found) and (self._early or self._delta or self._grace > 0)
-        return sorted(found, key=lambda firing: (firing.window.end, firing.kind != "on_time"))
+        firings += [self._fire(end, "late", tuple(sorted(self._late.pop(end)))) for end in due]
+        self._turn += bool(firings) and (self._early or self._delta or self._grace > 0)
+        return sorted(firings, key=lambda firing: (firing.window.end, firing.kind != "on_time"))
 
     def forget(self) -> list[int]:
-        """Returns the panes that no window will need any more, and forgets them."""
+        """Removes and returns the panes that no window needs any more."""
         if self.watermark == TIME_MAX:
             count = len(self._panes)
         else:
             passed = self.watermark - self._grace
             count = bisect_right(self._panes, passed, key=lambda pane: self._layout.last_end(pane) - 1)
-        gone = self._panes[:count]
+        expired = self._panes[:count]
         del self._panes[:count]
-        for pane in gone:
+        for pane in expired:
             del self._places[pane]
-        return gone
+        return expired
 
     def _fire(self, end: int, kind: str, changed: tuple[Place, ...]) -> Firing:
         places = changed if self._delta else self._of_window(end, kind)
@@ -164,7 +164,7 @@ class Panes:
         return self.watermark == TIME_MAX or end - 1 <= self.watermark
 
     def _next_end(self, after: int) -> int | None:
-        """Returns the end of the first window behind a time that has a pane with events."""
+        """Returns the end of the first non-empty window that ends after ``after``, or None."""
         index = bisect_right(self._panes, after, key=self._layout.last_end)
         if index == len(self._panes):
             return None
@@ -172,8 +172,8 @@ class Panes:
         return first if first > after else self._layout.end_after(after)
 
     def _of_window(self, end: int, kind: str) -> tuple[Place, ...]:
-        """Returns the places of a window: those whose events were on time, or all that it has."""
+        """Returns a window's state buckets: all for a late firing, and otherwise those with on-time events."""
         start = self._layout.window(end).start
         panes = self._panes[bisect_left(self._panes, start) : bisect_left(self._panes, end)]
         places = [place for pane in panes for place in self._places[pane]]
-        return tuple(sorted([one for one in places if (one.kept if kind == "late" else one.timely) <= end]))
+        return tuple(sorted([place for place in places if (place.kept if kind == "late" else place.timely) <= end]))

@@ -1,13 +1,13 @@
-"""Which ids a partition had not long ago, so that an event that comes again counts once.
+"""Deduplicates events by remembering the recent ids of a partition.
 
-Whoever was cut off while sending cannot know what has arrived, and sends it again: the same ids with the same times. So
-an id is remembered until the watermark of its partition is a horizon behind the time of its event. An event that is so
-far behind the watermark itself cannot be known any more, and is left out as late. Thus an event never counts twice,
-however late it comes again.
+A sender whose connection broke cannot know what arrived, and resends it with the same ids and times. An id is therefore
+remembered until its partition's watermark has passed the event's time by the horizon. An event that trails the
+watermark by that much can no longer be checked, and is dropped as late. An event thus never counts twice, however late
+it is resent.
 
-Where no row is late, the time of each event stands in for the watermark, and no id is forgotten.
+If no row can be late, each event's own time replaces the watermark, and no id is forgotten.
 
-Both depend on the rows of the partition alone, and on their order there: not on other partitions, and not on speed.
+In both cases the result depends only on the partition's rows and their order, not on other partitions or on timing.
 """
 
 from __future__ import annotations
@@ -18,37 +18,37 @@ from mrcore.errors import BudgetError
 from mrcore.windowing.times import TIME_MIN, show_duration
 
 IDS_MAX = 10_000_000
-"""Most ids that are remembered, which take some gigabytes."""
+"""The maximum number of remembered ids, which take a few gigabytes."""
 
 
 class SeenIds:
-    """The ids of a partition.
+    """The recently seen event ids of one partition.
 
     Args:
-        within: the horizon in microseconds.
-        forgets: False if the watermarks do not ascend.
+        within: how long an id is remembered, in microseconds of event time.
+        forgets: whether old ids expire. Pass False if the watermarks do not ascend.
     """
 
-    _forgets = True  # snapshots of mrcore 0.9.0 lack it
+    _forgets = True  # the default for checkpoints of mrcore 0.9.0, which lack it
 
     def __init__(self, within: int, *, forgets: bool = True) -> None:
         self._within = within
         self._forgets = forgets
-        self._times: dict[Any, int] = {}  # the greatest time with which each id came
-        # the greatest time, and the watermark when ids were forgotten
+        self._times: dict[Any, int] = {}  # the greatest event time of each id
+        # The greatest event time, and the watermark at the last expiry
         self._last = TIME_MIN
         self._forgotten = TIME_MIN
 
     def is_past(self, watermark: int) -> bool:
-        """Whether all ids may be forgotten behind a watermark."""
+        """Returns whether all ids have expired at ``watermark``."""
         return self._last + self._within <= watermark
 
     def take(self, found: Any, time: int, watermark: int) -> bool | None:
-        """Returns whether an event is new; None: it is too old to know.
+        """Records an event, and returns whether it is new, or None if it is too old to check.
 
         Args:
-            found: its id; None: it has none, and is new.
-            time, watermark: of the event, and of its partition before it.
+            found: the event's id. An event whose id is None always counts as new.
+            time, watermark: the event's time, and its partition's watermark before the event.
 
         Raises:
             BudgetError: there are too many ids.
@@ -57,16 +57,17 @@ class SeenIds:
             return None
         if found is None:
             return True
-        before = self._times.get(found, TIME_MIN)
-        self._times[found] = max(time, before)
+        last_seen = self._times.get(found, TIME_MIN)
+        self._times[found] = max(time, last_seen)
         self._last = max(time, self._last)
         if len(self._times) > IDS_MAX or (self._forgets and watermark - self._forgotten > self._within):
             self._forget(watermark if self._forgets else TIME_MIN)
-        return before == TIME_MIN or before + self._within <= watermark
+        return last_seen == TIME_MIN or last_seen + self._within <= watermark
 
     def _forget(self, watermark: int) -> None:
+        """Drops the ids that have expired at ``watermark``, and raises BudgetError if too many remain."""
         self._forgotten = watermark
-        self._times = {found: time for found, time in self._times.items() if time + self._within > watermark}
+        self._times = {event_id: time for event_id, time in self._times.items() if time + self._within > watermark}
         if len(self._times) > IDS_MAX:
             raise BudgetError(
                 f"{len(self._times):,} distinct ids within {show_duration(self._within)} do not fit in memory: use a "

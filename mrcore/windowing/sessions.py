@@ -1,13 +1,13 @@
-"""Sessions: windows that grow with their events, and become one when an event joins two of them.
+"""Session windows, which grow with their events and merge when an event bridges two of them.
 
-Whether an event joins a session depends on what has closed before, so events must be taken in one order. That order is
-the order of their partitions' watermarks (:class:`Queue`), and not the one in which partitions happen to be read. For a
-single partition it is the order of the events.
+Whether an event joins a session depends on which sessions have closed, so events must be processed in a deterministic
+order. That is the order of their partitions' watermarks (:class:`Queue`), not the order in which partitions happen to
+be read. For a single partition it is the order of the events.
 
-The rules are those of Flink's merging windows: an event opens the window [time, time + gap), which becomes one with all
-sessions that it meets, if these are not forgotten. It is late if the window that this makes would be forgotten, too.
+The rules are those of Flink's merging windows: an event opens the window [time, time + gap), which merges with all
+unexpired sessions that it overlaps or touches. The event is late if the resulting window would have expired too.
 
-One rule differs. An event at the very end of a session joins it, so the session stays open until the watermark has
+One rule differs. An event exactly at the end of a session joins it, so the session stays open until the watermark has
 passed that time too: one microsecond longer than a fixed window with the same end. Otherwise an event of another key
 with that time could close the session first.
 
@@ -28,10 +28,10 @@ V = TypeVar("V")
 
 
 class Queued(NamedTuple, Generic[V]):
-    """An event that waits for its turn, which comes in this order.
+    """A queued event. Events are processed in the order of these tuples.
 
     Attributes:
-        watermark: of its partition, before it.
+        watermark: the watermark of its partition before the event.
     """
 
     watermark: int
@@ -41,10 +41,10 @@ class Queued(NamedTuple, Generic[V]):
 
 
 class Queue(Generic[V]):
-    """Events of several partitions in the order of their partitions' watermarks.
+    """A priority queue of events from several partitions, ordered by their partitions' watermarks.
 
-    An event waits until the other partitions have come as far as its own had before it. So the queue holds what one
-    partition is ahead of the slowest.
+    An event waits until all partitions have reached the watermark that its own partition had before it. The queue
+    therefore holds the events by which partitions are ahead of the slowest.
     """
 
     def __init__(self) -> None:
@@ -52,32 +52,32 @@ class Queue(Generic[V]):
 
     @property
     def due(self) -> int:
-        """The least watermark at which the turn of an event comes; ``TIME_MAX``: none waits."""
+        """The least watermark at which an event is released; ``TIME_MAX`` if the queue is empty."""
         return self._waiting[0].watermark + 1 if self._waiting else TIME_MAX
 
     def put(self, queued: Queued[V]) -> None:
-        """Takes an event. Those of a partition come by position, and their watermarks never fall."""
+        """Adds an event. A partition's events must come in position order, with non-decreasing watermarks."""
         heapq.heappush(self._waiting, queued)
 
     def take(self, watermark: int, slowest: str = "") -> list[Queued[V]]:
-        """Returns the events whose turn has come when the watermark of all partitions is here.
+        """Removes and returns the events that are due at the stream's watermark.
 
         Args:
-            slowest: the first partition that is just there; see :class:`mrcore.windowing.watermarks.Watermarks`. Empty:
-                nobody knows, and events of this watermark wait.
+            slowest: the first partition by name that is exactly at this watermark; see
+                :class:`mrcore.windowing.watermarks.Watermarks`. If it is empty, events at this watermark keep waiting.
         """
-        found = []
+        released = []
         while self._waiting and (self._waiting[0][:2] <= (watermark, slowest) or watermark == TIME_MAX):
-            found.append(heapq.heappop(self._waiting))
-        return found
+            released.append(heapq.heappop(self._waiting))
+        return released
 
 
 class Change(NamedTuple):
-    """What an event does to the sessions of its key.
+    """The effect of an event on the sessions of its key.
 
     Attributes:
-        session: the one that has the event now.
-        before: those that this one was made of; the same one if it did not grow.
+        session: the session that now contains the event.
+        before: the sessions that were merged into it; just ``session`` if it did not grow.
     """
 
     session: Window
@@ -88,8 +88,8 @@ class SessionFiring(NamedTuple, Generic[K]):
     """A session whose row is due.
 
     Attributes:
-        kind: ``early``: it may still grow; ``on_time``: it closes; ``late``: it is closed and has changed.
-        replaces: windows of earlier rows that this one takes the place of, because the session has grown since.
+        kind: ``early`` if it may still grow, ``on_time`` if it closes, or ``late`` if it is closed and has changed.
+        replaces: the windows of earlier rows that this row supersedes, because the session has grown since.
     """
 
     window: Window
@@ -99,14 +99,14 @@ class SessionFiring(NamedTuple, Generic[K]):
 
 
 class Sessions(Generic[K]):
-    """The sessions of all keys, and the rows that are due.
+    """Tracks the session windows of all keys, and determines when they fire.
 
-    The caller keeps their states. For each event it calls :meth:`advance` and :meth:`forget` with the watermark that
-    its partition had before it, and then :meth:`take`. The watermarks never fall from call to call.
+    The caller keeps the aggregate states. For each event it calls :meth:`advance` and :meth:`forget` with the watermark
+    that the event's partition had before it, and then :meth:`take`. The watermarks must never decrease.
 
     Args:
-        gap: microseconds without an event that end a session.
-        grace: microseconds for which late events still change a session that is closed.
+        gap: the microseconds without an event that end a session.
+        grace: the allowed lateness: the microseconds for which late events still change a closed session.
         close_delay: see :data:`mrcore.windowing.times.CLOSE_DELAY`.
     """
 
@@ -116,71 +116,77 @@ class Sessions(Generic[K]):
         self._gap = gap
         self._grace = grace
         self._close_delay = close_delay
-        self._sessions: dict[K, list[Window]] = {}  # sorted; those of a key do not meet, so their ends are sorted, too
-        self._shown: dict[tuple[K, Window], tuple[Window, ...]] = {}  # of which windows there are rows
-        self._changed: dict[tuple[K, Window], None] = {}  # those that may still grow, since their last row
-        self._late: dict[tuple[K, Window], None] = {}  # those that are closed, the same
+        self._sessions: dict[K, list[Window]] = {}  # sorted by start, and by end too, since they are disjoint
+        self._shown: dict[tuple[K, Window], tuple[Window, ...]] = {}  # the windows already emitted for each session
+        self._changed: dict[tuple[K, Window], None] = {}  # open sessions changed since they last fired
+        self._late: dict[tuple[K, Window], None] = {}  # closed sessions changed since they last fired
+        # Timer heaps for closing and for expiry. Entries of sessions that have since merged are skipped when popped.
         self._closing: list[tuple[int, int, K, Window]] = []
         self._forgotten: list[tuple[int, int, K, Window]] = []
         self._count = 0
 
     @property
     def due(self) -> int:
-        """The least watermark at which a session closes or is to be corrected; ``TIME_MAX``: none is there."""
+        """The least watermark at which a session closes or fires late; ``TIME_MAX`` if none will."""
         if self._late:
             return TIME_MIN + 1
         return self._closing[0][0] if self._closing else TIME_MAX
 
     def take(self, key: K, time: int, watermark: int) -> Change | None:
-        """Adds an event. Returns None if it is late for all sessions, and changes nothing then."""
+        """Adds an event and returns its effect, or returns None without any change if it is too late."""
         sessions = self._sessions.get(key, [])
         start = time
         end = time + self._gap
-        first = bisect_left(sessions, start, key=lambda one: one.end)
-        last = bisect_right(sessions, end, key=lambda one: one.start)
-        met = tuple(sessions[first:last])
-        session = Window(min([start, *[one.start for one in met]]), max([end, *[one.end for one in met]]))
+        first = bisect_left(sessions, start, key=lambda existing: existing.end)
+        last = bisect_right(sessions, end, key=lambda existing: existing.start)
+        overlapping = tuple(sessions[first:last])
+        session = Window(
+            min([start, *[existing.start for existing in overlapping]]),
+            max([end, *[existing.end for existing in overlapping]]),
+        )
         closes_at = self._closes_at(session)
         if closes_at + self._grace <= watermark:
             return None
-        if met != (session,):
+        if overlapping != (session,):
             sessions[first:last] = [session]
             self._sessions[key] = sessions
             self._set_timers(key, session, is_closed=closes_at <= watermark)
-            shown = tuple([window for one in met for window in self._shown.pop((key, one), ())])
-            if shown:
-                self._shown[key, session] = shown
-            for one in met:
-                self._changed.pop((key, one), None)
-                self._late.pop((key, one), None)
+            emitted = tuple([window for existing in overlapping for window in self._shown.pop((key, existing), ())])
+            if emitted:
+                self._shown[key, session] = emitted
+            for existing in overlapping:
+                self._changed.pop((key, existing), None)
+                self._late.pop((key, existing), None)
         (self._late if closes_at <= watermark else self._changed)[key, session] = None
-        return Change(session, met)
+        return Change(session, overlapping)
 
     def look(self) -> list[SessionFiring[K]]:
-        """Returns those that have changed since their last row, and may still grow."""
-        return [self._fire(key, one, "early") for key, one in [*self._changed]]
+        """Returns an early firing for each open session that has changed since it last fired."""
+        return [self._fire(key, session, "early") for key, session in [*self._changed]]
 
     def advance(self, watermark: int) -> list[SessionFiring[K]]:
-        """Returns the sessions that close when time comes to ``watermark``, by their ends."""
-        found = []
+        """Returns the firings of the sessions that close at ``watermark``, ordered by end."""
+        firings = []
         while self._closing and (self._closing[0][0] <= watermark or watermark == TIME_MAX):
             _, _, key, session = heapq.heappop(self._closing)
             if self._is_there(key, session):
-                found.append(self._fire(key, session, "on_time"))
-        return found
+                firings.append(self._fire(key, session, "on_time"))
+        return firings
 
     def correct(self, forgotten: int = TIME_MAX) -> list[SessionFiring[K]]:
-        """Returns the closed sessions that have changed since their last row.
+        """Returns a late firing for each closed session that has changed since it last fired.
 
         Args:
-            forgotten: only those that :meth:`forget` returns for this watermark.
+            forgotten: restricts the result to the sessions that :meth:`forget` removes at this watermark.
         """
         closed = TIME_MAX if forgotten == TIME_MAX else forgotten - self._grace
-        return [self._fire(key, one, "late") for key, one in [*self._late] if self._closes_at(one) <= closed]
+        return [
+            self._fire(key, session, "late") for key, session in [*self._late] if self._closes_at(session) <= closed
+        ]
 
     def forget(self, watermark: int) -> list[tuple[K, Window]]:
-        """Returns the sessions that no event can join any more, and forgets them."""
-        gone = []
+        """Removes and returns the sessions that no event can join any more."""
+        expired = []
         while self._forgotten and (self._forgotten[0][0] <= watermark or watermark == TIME_MAX):
             _, _, key, session = heapq.heappop(self._forgotten)
             if self._is_there(key, session):
@@ -190,25 +196,28 @@ class Sessions(Generic[K]):
                 self._shown.pop((key, session), None)
                 self._changed.pop((key, session), None)
                 self._late.pop((key, session), None)
-                gone.append((key, session))
-        return gone
+                expired.append((key, session))
+        return expired
 
     def _closes_at(self, session: Window) -> int:
         """Returns the least watermark at which a session is closed."""
         return session.end - 1 + self._close_delay
 
     def _set_timers(self, key: K, session: Window, *, is_closed: bool) -> None:
+        """Schedules a session's expiry, and its closing unless it is already closed."""
         self._count += 1  # so that keys are never compared
         if not is_closed:
             heapq.heappush(self._closing, (self._closes_at(session), self._count, key, session))
         heapq.heappush(self._forgotten, (self._closes_at(session) + self._grace, self._count, key, session))
 
     def _is_there(self, key: K, session: Window) -> bool:
+        """Returns whether a session still exists: it has neither merged into another nor expired."""
         sessions = self._sessions.get(key, [])
         index = bisect_left(sessions, session)
         return index < len(sessions) and sessions[index] == session
 
     def _fire(self, key: K, session: Window, kind: str) -> SessionFiring[K]:
+        """Marks a session as emitted, and returns its firing with the windows that it supersedes."""
         self._changed.pop((key, session), None)
         self._late.pop((key, session), None)
         replaced = tuple([window for window in self._shown.get((key, session), ()) if window != session])

@@ -1,7 +1,7 @@
 """Event times and durations: int64 microseconds since 1970-01-01T00:00 UTC, without leap seconds.
 
-Sums that leave the range stay at its ends. So a window near the end of time closes at :data:`TIME_MAX`, when its input
-is at its end, and no window is lost or begins before its events.
+Addition saturates at the ends of the range. A window near the end of time therefore closes at :data:`TIME_MAX`, when
+its input ends, and no window is lost or begins before its events.
 """
 
 from __future__ import annotations
@@ -14,27 +14,27 @@ from mrcore.errors import UsageError
 
 TIME_MIN = -(1 << 63)
 TIME_MAX = (1 << 63) - 1
-"""Before any event, and behind all. Events have times between them."""
+"""Sentinels before and after all event times."""
 
 EVENT_MIN = -62_135_596_800_000_000
 EVENT_MAX = 253_402_300_799_999_999
-"""The first and the last time of rows: the years 1 to 9999, as :mod:`datetime` has them."""
+"""The range of valid row times: the years 1 to 9999, as in :mod:`datetime`."""
 
-DURATION_MAX = 1 << 60  # so that no sum of an event's time and some durations leaves int64
+DURATION_MAX = 1 << 60  # so that an event time plus a few durations cannot overflow int64
 
 CLOSE_DELAY = 1
 """The microseconds that a session stays open beyond its end, because an event at that very time still joins it.
 
-A stream that a release up to 0.10.0 began keeps 0, and so do the batch jobs up to its cuts. It replays published epochs
-after a restart, and with another delay it would publish some of their rows again.
+A stream created by a release up to 0.10.0 keeps a delay of 0, as do the batch jobs that read up to its cuts. It replays
+published epochs after a restart, and with another delay it would publish some of their rows again.
 """
 
 UNITS = {"us": 1, "ms": 1_000, "s": 1_000_000, "m": 60_000_000, "h": 3_600_000_000, "d": 86_400_000_000}
 """Microseconds of each unit in which durations are written."""
 
 DAY = UNITS["d"]
-# the first one of 1970
 WEEK = 7 * DAY
+# The first Monday of 1970
 MONDAY = 4 * DAY
 _MONTHS = {"mo": 1, "q": 3, "y": 12}
 _DAYS = {"d": 1, "w": 7}
@@ -43,10 +43,10 @@ _DURATION = re.compile(r"([0-9]{1,40})(ns|us|ms|mo|[smhdwqy])")
 
 
 class Period(NamedTuple):
-    """Months, days and microseconds, which have the same sign. In a time zone, only the last have a fixed length.
+    """Months, days and microseconds, all with the same sign. In a time zone, only microseconds have a fixed length.
 
     Attributes:
-        are_weeks: it was written as weeks alone, so periods of its length begin on Mondays.
+        are_weeks: whether it was written in weeks only, so that periods of this length begin on Mondays.
     """
 
     months: int
@@ -56,17 +56,17 @@ class Period(NamedTuple):
 
     @property
     def length(self) -> int:
-        """The microseconds without the months, where each day has 24 hours: in UTC, or as read from a clock."""
+        """The length in microseconds, excluding the months, with 24-hour days as in UTC or in naive local time."""
         return self.days * DAY + self.microseconds
 
     def with_whole_days(self) -> Period:
-        """Returns the period with a day for each 24 hours, which is its one spelling where both mean the same."""
+        """Returns the period with every 24 hours converted to a day: the canonical form where both are equal."""
         days = abs(self.length) // DAY * (-1 if self.length < 0 else 1)
         return self._replace(days=days, microseconds=self.length - days * DAY)
 
 
 class Timedelta(Protocol):
-    """What a :class:`datetime.timedelta` has. This package does not import clocks."""
+    """The attributes of a :class:`datetime.timedelta`. This package imports no module that can read a clock."""
 
     @property
     def days(self) -> int: ...
@@ -79,43 +79,44 @@ class Timedelta(Protocol):
 def parse_duration(duration: str | Timedelta, name: str, *, least: int = 0) -> int:
     """Returns the microseconds of a duration such as ``"250ms"``, ``"1h30m"`` or a timedelta.
 
-    A bare number is refused: nobody could tell whether it means seconds or milliseconds.
+    A bare number is refused, because it could mean seconds or milliseconds.
 
     Args:
-        name: of the argument that the user wrote, for the message.
-        least: the shortest that is allowed.
+        name: the name of the user's argument, for error messages.
+        least: the shortest allowed duration.
 
     Raises:
-        UsageError: it is no duration, or out of range.
+        UsageError: the value is not a duration, or is out of range.
     """
     period = _period(duration)
     if period is None:
         raise UsageError(f'{name}={duration!r} is not a duration: write it with its unit, such as "250ms" or "1h30m"')
     if period.months:
         raise UsageError(f'{name}={duration!r}: months have no fixed length: write days, such as "30d"')
-    found = period.length
-    if not least <= found <= DURATION_MAX:
+    microseconds = period.length
+    if not least <= microseconds <= DURATION_MAX:
         limit = "more than 0" if least == 1 else "0 or more"
         raise UsageError(f"{name}={duration!r}: it must be {limit}, and less than 36,000 years")
-    return found
+    return microseconds
 
 
 def parse_period(period: str | Timedelta, name: str) -> Period:
-    """Returns a duration that may also have months, quarters or years, and a sign: ``"1mo"``, ``"-1y6mo"``.
+    """Parses a duration that may also have months, quarters, years and a sign, such as ``"1mo"`` or ``"-1y6mo"``.
 
     Raises:
-        UsageError: it is none, or out of range.
+        UsageError: the value is not a duration, or is out of range.
     """
-    found = _period(period)
-    if found is None:
+    parsed = _period(period)
+    if parsed is None:
         units = "y, q, mo, w, d, h, m, s, ms or us"
         raise UsageError(f'{name}={period!r} is not a duration: write it with its unit ({units}), such as "1h30m"')
-    if abs(found.months) * 30 * DAY + abs(found.length) > DURATION_MAX:
+    if abs(parsed.months) * 30 * DAY + abs(parsed.length) > DURATION_MAX:
         raise UsageError(f"{name}={period!r}: it must be less than 36,000 years")
-    return found
+    return parsed
 
 
 def _period(duration: Any) -> Period | None:
+    """Converts a string or timedelta to a period; None if it is invalid or not a whole number of microseconds."""
     if isinstance(duration, str):
         text = duration.replace(" ", "")
         parts = _DURATION.findall(text)
@@ -133,7 +134,7 @@ def _period(duration: Any) -> Period | None:
 
 
 def show_period(period: Period) -> str:
-    """Returns a period as :func:`parse_period` takes it."""
+    """Formats a period in the syntax of :func:`parse_period`."""
     if period.are_weeks:
         return f"{period.length // WEEK}w"
     years, months = divmod(abs(period.months), 12)
@@ -146,7 +147,7 @@ def show_period(period: Period) -> str:
 
 
 def show_duration(duration: int) -> str:
-    """Returns a duration as :func:`parse_duration` takes it: with the largest units, ``1h30m``."""
+    """Formats microseconds in the syntax of :func:`parse_duration`, using the largest units, as in ``1h30m``."""
     parts = []
     for unit, size in reversed(UNITS.items()):
         count, duration = divmod(duration, size)
@@ -156,5 +157,5 @@ def show_duration(duration: int) -> str:
 
 
 def add(time: int, duration: int) -> int:
-    """Returns a time plus a duration, which may be negative, or the end of the range that this would leave."""
+    """Returns a time plus a possibly negative duration, clamped to the int64 range."""
     return max(TIME_MIN, min(TIME_MAX, time + duration))

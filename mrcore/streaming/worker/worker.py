@@ -1,8 +1,7 @@
-"""A worker of a stream: reads partitions, groups their rows, and does what the ledger wants at the end of an epoch.
+"""A stream worker: reads partitions, groups their rows, and performs the ledger's actions at the end of an epoch.
 
-:mod:`mrcore.streaming.epochs.events` has the actions and the answers. Of other workers, it only knows what they have
-laid down for it (:mod:`mrcore.streaming.worker.exchange`). It keeps nothing that the journal and its input could not
-bring back.
+:mod:`mrcore.streaming.epochs.events` defines the actions and replies. A worker's only contact with other workers is
+through :mod:`mrcore.streaming.worker.exchange`. All of its state can be rebuilt from the journal and the input.
 """
 
 from __future__ import annotations
@@ -63,20 +62,22 @@ if TYPE_CHECKING:
     Answer = CutDone | Laid | Staged | Sealed
 
 SLICES_S = 0.0005
-"""How long slices of a snapshot are written before rows are read again: the last slice may take a millisecond more."""
+"""How long a worker writes checkpoint slices before it reads again. The last slice may add about a millisecond."""
+# The shortest and the longest interval at which a source without notifications is polled
 POLL_S = 0.002
 POLL_MAX_S = 0.02
+# A partition is reported as stalled once its reads have been pending for this long.
 STALLED_S = 2.0
 COUNT_S = 1.0
-"""An epoch of that age ends if it has late, untimed, future-dated or skipped rows, so that these get reported."""
+"""An epoch of this age ends if it has late, untimed, future-dated or skipped rows, so that they are reported."""
 
 
 class SourceSettings(NamedTuple):
-    """What a worker must know of a source besides the program.
+    """A worker's settings for one source.
 
     Attributes:
-        idle_us: a partition at its end for so long is idle; None: none ever is.
-        clock: None: no step needs the times of rows, or they are only read again.
+        idle_us: a partition without new input for this long is idle; None means never.
+        clock: the ``with_time`` settings; None if no step needs event times, or the rows are only replayed.
     """
 
     idle_us: int | None = None
@@ -84,18 +85,18 @@ class SourceSettings(NamedTuple):
 
 
 class Settings(msgspec.Struct, frozen=True):
-    """What a worker must know besides the program.
+    """The settings of one worker.
 
     Attributes:
-        number: of the worker.
-        state: the folder for runs with the state of operators, and for what does not fit the memory.
-        staged: a folder for each end of the stream, in which each epoch has a folder for its rows.
-        memory: bytes that it may hold.
-        workers: how many there are.
-        begun: the folder of the runs with which the worker begins; empty: it is the same.
-        sources: by their numbers.
-        tables: the folder with the tables of joins.
-        ordered_ends: the numbers of the ends that can see the order of rows, and so merge the parts of an epoch.
+        number: the worker's index.
+        state: the directory for runs of operator state, and for spill files.
+        staged: each sink's staging directory, in which each epoch has a subdirectory.
+        memory: the worker's memory budget in bytes.
+        workers: the total number of workers.
+        begun: the directory of the runs to restore from; empty means ``state``.
+        sources: the settings of each source, by number.
+        tables: the directory of the joins' lookup tables.
+        ordered_ends: the numbers of the sinks in which row order is observable, and which merge an epoch's parts.
         overlaps: whether an epoch is published while the next one is read.
     """
 
@@ -113,10 +114,15 @@ class Settings(msgspec.Struct, frozen=True):
 
 
 def _turn_of(partition: _Partition) -> tuple[bool, bool, int, int]:
-    """Returns the key of the order in which partitions are read. A backlog has thousands that are still waiting."""
+    """Returns the sort key that decides which partition is read next.
+
+    Idle partitions come first, then those that are costly to leave, then the lowest watermark. The cost is not checked
+    for partitions that are still waiting, of which a backlog has thousands.
+    """
     state = partition.state
     file = partition.file
-    turn = partition.read_at if file.takes_turns else 0  # without event time, nothing else would let the others be read
+    # Round-robin: without event time, nothing else would let the other partitions be read.
+    turn = partition.read_at if file.takes_turns else 0
     return state != "idle", state == "waiting" or not file.is_costly_to_leave, partition.time.watermark, turn
 
 
@@ -125,12 +131,12 @@ class _Partition:
 
     Attributes:
         source: the number of its source.
-        own_name: the name that it has there.
-        time: how far event time has come.
-        empty_s: when a read first found nothing behind the last row; 0: the last read has found rows.
-        silence_us: how long after that another read still found nothing.
-        read_at: the number of the last read of the worker that has found rows here.
-        pending_s: since when all reads have been pending; 0: the last one was not.
+        own_name: its name within that source.
+        time: its event-time progress.
+        empty_s: when a read first found nothing after the last row; 0 if the last read found rows.
+        silence_us: the time from ``empty_s`` to the most recent empty read.
+        read_at: the sequence number of the worker's last read that found rows here.
+        pending_s: since when all reads have been pending; 0 if the last read was not.
     """
 
     def __init__(self, cut: PartitionCut, file: PartitionReader[Any], shared_time: SharedTime) -> None:
@@ -151,7 +157,7 @@ class _Partition:
         self.pending_s = 0.0
 
     def note_empty(self, now_s: float) -> None:
-        """Notes that a read has found nothing."""
+        """Records an empty read, and marks the partition as finished or idle if it now is."""
         self.empty_s = self.empty_s or now_s
         self.silence_us = 1 + int(1e6 * (now_s - self.empty_s))
         if self.file.is_finished:
@@ -161,17 +167,17 @@ class _Partition:
 
     @property
     def quiet_us(self) -> int:
-        """For how long it has been read to its end, and no row could move its watermark."""
+        """How long the partition has been fully read without a row that advances its watermark."""
         if self.file.is_pending and not self.file.is_at_end:
             return 0
         return max(self.silence_us, self.time.dropping_us(self.file.clock_s()))
 
     def take_cut(self) -> PartitionCut | None:
-        """Returns how far it has been read; None: as far as at the last cut."""
+        """Returns the partition's offsets and state for the journal, or None if unchanged since the last epoch."""
         future = self.time.take_future()
         skips = self._take_skips()
-        is_as_before = self.state == self.cut.state and not self.file.has_moved
-        if not self.is_new and not self.is_ahead_of(self.cut) and is_as_before:
+        is_unchanged = self.state == self.cut.state and not self.file.has_moved
+        if not self.is_new and not self.is_ahead_of(self.cut) and is_unchanged:
             return None
         position = self.file.cut(is_first=self.is_new)
         self.is_new = False
@@ -191,6 +197,7 @@ class _Partition:
         return self.cut
 
     def _take_skips(self) -> Skips | None:
+        """Returns the partition's bad-row record for the journal, or None if it has none; resets the epoch's lists."""
         file = self.file
         history = self.history
         if not file.unreadable and not any(history.recent):
@@ -204,19 +211,19 @@ class _Partition:
         return skips
 
     def is_ahead_of(self, cut: PartitionCut) -> bool:
-        """Whether rows behind a cut were read or skipped."""
+        """Returns whether any row after the offsets in ``cut`` was read or skipped."""
         return self.file.records > cut.rows or self.file.unreadable > (cut.skips.unreadable if cut.skips else 0)
 
     def is_behind(self, cut: PartitionCut) -> bool:
-        """Whether rows before a cut are yet to be read or skipped."""
+        """Returns whether any row before the offsets in ``cut`` has yet to be read or skipped."""
         return self.file.records < cut.rows or self.file.unreadable < (cut.skips.unreadable if cut.skips else 0)
 
 
 class _Writing:
-    """A snapshot that a worker writes in slices.
+    """A checkpoint that a worker writes in short time slices.
 
     Args:
-        runs: as :meth:`mrcore.streaming.operators.base.StatefulOperator.write` yields them.
+        runs: the items of :meth:`mrcore.streaming.operators.base.StatefulOperator.write`, where None ends a slice.
     """
 
     def __init__(self, epoch: int, runs: Iterable[StateRun | None]) -> None:
@@ -234,13 +241,13 @@ class _Writing:
 
 
 class StreamWorker:
-    """One worker.
+    """Reads the assigned partitions, feeds the operators, and stages each epoch's output.
 
     Args:
-        program: says what it reads and writes.
-        functions: that its operators call, which are not data.
+        program: the stream's sources, operators and sinks.
+        functions: the user functions that the operators call, which ``program`` does not contain.
         open_partition: returns the reader of a partition.
-        watch: of this thread. The worker turns it, and its caller turns it back.
+        watch: this thread's stopwatch. The worker switches its stage, and the caller switches it back.
     """
 
     def __init__(
@@ -277,22 +284,22 @@ class StreamWorker:
         self._changed: dict[str, _Partition] = {}
         self._has_rows = False
         self._reads = 0
-        self._owes_counts = False  # of the operators, for the last epoch
-        # the next epoch, and the last one for which all is prepared
+        self._owes_counts = False  # whether the last epoch's operator counts are still to be reported
+        # The next epoch, and the last epoch that prepare() has handled
         self._epoch = 0
         self._prepared = 0
-        self._closing: Close  # the epoch at its end
-        self._unclosed: list[str] = []  # its operators that have yet to make their rows
-        self._outputs: list[Output] = []  # its files
+        self._closing: Close  # the action that is closing the current epoch
+        self._unclosed: list[str] = []  # the operators that have yet to emit that epoch's rows
+        self._outputs: list[Output] = []  # that epoch's staged files
         # since when no partition has had rows
         self._empty_s = 0.0
         self._silence_us = 0
-        # While nothing is found: a partition of each source, and the report that holds until one of these changes.
+        # While there is no input: one reader per source, and the report to repeat until one of them signals a change.
         self._silent_files: dict[int, PartitionReader[Any]] = {}
         self._silent_report: Reported
         self._writing: _Writing | None = None
         self._findings = Findings(has_driver=False)
-        # of the epoch, so far
+        # The counters of the current epoch
         self._counters = collections.Counter[str]()
         self._counted_s = time.monotonic()
         self._rows_read = dict.fromkeys(self._shared_times, 0)  # in the epoch, by source
@@ -301,35 +308,35 @@ class StreamWorker:
         self._unclean: tuple[str, int] | None = None
 
     def read(self) -> Reported:
-        """Reads what is there, at most a piece of one partition: the one that is most behind in time.
+        """Reads one chunk from the partition that lags most in event time, and returns a progress report.
 
-        Partitions that are idle come before, all of them. The process may have been stopped while rows have come to
-        them, and those of others would make these late. One whose new rows were all dropped does not count as that
-        piece: it stays behind, so the others would never be read.
+        All idle partitions are read first: rows may have arrived in them while the process was suspended, and rows of
+        other partitions would make those late. A partition whose new rows were all dropped does not count as the chunk,
+        because it keeps lagging and would starve the others.
         """
         unchanged = [source for source, file in self._silent_files.items() if not file.source_has_changed()]
         if unchanged and len(unchanged) == len(self._silent_files):
             return self._silent_report
         counts = self._take_counts() if self._owes_counts else ()
-        found = list[_Partition]()
+        with_rows = list[_Partition]()
         is_at_end = False
         self._bad.is_replaying = False
-        has_piece = False
+        has_read_chunk = False
         stalled: tuple[str, ...] = ()
-        waiting = [one for one in self._partitions.values() if not one.file.is_finished]
-        if len(waiting) > 1:
-            waiting.sort(key=_turn_of)
-        for partition in waiting:
-            if self._bad.error or (has_piece and partition.state != "idle"):
+        unfinished = [partition for partition in self._partitions.values() if not partition.file.is_finished]
+        if len(unfinished) > 1:
+            unfinished.sort(key=_turn_of)
+        for partition in unfinished:
+            if self._bad.error or (has_read_chunk and partition.state != "idle"):
                 break
             if partition.source in unchanged:
                 continue
             if self._read(partition, time.time()):
-                found.append(partition)
+                with_rows.append(partition)
                 self._reads += 1
                 partition.read_at = self._reads
                 partition.pending_s = 0.0
-                has_piece |= not partition.time.is_dropping
+                has_read_chunk |= not partition.time.is_dropping
             elif not partition.file.is_pending:
                 partition.pending_s = 0.0
             elif not partition.pending_s:
@@ -337,22 +344,26 @@ class StreamWorker:
             elif time.monotonic() - partition.pending_s >= STALLED_S:
                 stalled += (partition.own_name,)
         else:
-            is_at_end = bool(found) and all(one.file.is_at_end for one in found)
-        has_found = bool(found or self._bad.error)  # the input has not ended
+            is_at_end = bool(with_rows) and all(partition.file.is_at_end for partition in with_rows)
+        has_found = bool(with_rows or self._bad.error)  # the input has not ended
         now_s = time.monotonic()
         self._empty_s = 0.0 if has_found else self._empty_s or now_s
-        is_pending = not has_found and any(one.file.is_pending for one in waiting)
-        silence = 0 if has_found or is_pending else self._silence_among(waiting, now_s)
+        is_pending = not has_found and any(partition.file.is_pending for partition in unfinished)
+        silence = 0 if has_found or is_pending else self._silence_among(unfinished, now_s)
         self._silence_us = silence
         progress = tuple(
-            [Progress(name, one.time.watermark, one.state, one.time.filtered) for name, one in self._changed.items()]
+            [
+                Progress(name, partition.time.watermark, partition.state, partition.time.filtered)
+                for name, partition in self._changed.items()
+            ]
         )
         self._changed = {}
         self._has_rows |= has_found
         if self._may_idle:
-            self._filtered_us = min([one.quiet_us for one in waiting], default=0)
+            self._filtered_us = min([partition.quiet_us for partition in unfinished], default=0)
+        # Tell the ledger when to end the epoch: at once to report counters, or not yet under a backlog.
         due = TIME_MIN if self._has_counted(now_s) else self._graphs.due
-        if self._limits and found and not is_at_end:
+        if self._limits and with_rows and not is_at_end:
             epoch_s = max([limit.epoch_s for limit in self._limits.values()])
             if now_s - self._counted_s < epoch_s:
                 due = TIME_MAX
@@ -368,51 +379,53 @@ class StreamWorker:
             self._unclean,
             counts,
             self._has_keyed and self._graphs.is_full,
-            any(one.file.needs_cut for one in waiting),
+            any(partition.file.needs_cut for partition in unfinished),
             stalled,
         )
         self._silent_files = {}
         if silence and not self._has_rows and not progress and not counts:
-            self._silent_files = {partition.source: partition.file for partition in waiting}
+            self._silent_files = {partition.source: partition.file for partition in unfinished}
             self._silent_report = report
         return report
 
     def _silence_among(self, partitions: Sequence[_Partition], now_s: float) -> int:
-        """Returns for how long nothing was found. The clock of a partition leaves out the outages of its server."""
+        """Returns the microseconds without input. A partition's own clock excludes its server's outages."""
         silence_us = 1 + int(1e6 * (now_s - self._empty_s))
-        return min([silence_us, *[max(1, one.silence_us) for one in partitions if one.file.has_own_clock]])
+        return min(
+            [silence_us, *[max(1, partition.silence_us) for partition in partitions if partition.file.has_own_clock]]
+        )
 
     @property
     def poll_s(self) -> float:
-        """How long to wait before the next read, if nothing tells when there are rows. It grows with the silence."""
+        """The wait before the next read if the sources have no notifications. It grows while there is no input."""
         quiet_s = time.monotonic() - self._empty_s if self._empty_s else 0.0
         return min(max(POLL_S, quiet_s / 50), POLL_MAX_S)
 
     def _has_counted(self, now_s: float) -> bool:
-        """Whether the epoch is to end because of its counters; see :data:`COUNT_S`."""
+        """Returns whether the epoch should end so that late or skipped rows are reported; see :data:`COUNT_S`."""
         if not self._has_rows or now_s - self._counted_s < COUNT_S:
             return False
-        if self._bad.count or not self._has_time:  # other streams have epochs at their own pace
+        if self._bad.count or not self._has_time:  # stateful streams without event time have their own pace
             return self._bad.count > 0 and (self._has_time or not self._program.stateful)
         self._counters.update(self._graphs.counters())
         return any(name != "rows_repeated" for name in self._counters)
 
     def prepare(self) -> None:
-        """Does now what the next epoch would have to wait for. It must be the only worker."""
+        """Uses idle time to open the next epoch's files and collect garbage. Only a sole worker may call this."""
         if self._epoch and self._prepared != self._epoch:
             self._prepared = self._epoch
             self._graphs.prepare(self._epoch)
             if gc.isenabled():
-                gc.collect(1)  # else Python would do it soon, and most likely while windows close
+                gc.collect(1)  # otherwise Python would collect soon, most likely while windows close
 
     def close(self) -> None:
-        """Removes what was prepared, and rows of an epoch that has not ended."""
+        """Removes the files opened in advance, and the rows of an unfinished epoch."""
         self._graphs.close()
-        with contextlib.suppress(MrcoreError):  # nobody needs these letters
+        with contextlib.suppress(MrcoreError):  # these dead letters are discarded anyway
             self._bad.take_count()
 
     def handle(self, action: Action) -> Answer | None:
-        """Does what the ledger wants, and returns the answer, if it waits for one."""
+        """Performs an action of the ledger, and returns the reply, if the action has one."""
         self._watch.turn(EXCHANGE if isinstance(action, Merge) else OPERATOR)
         self._silent_files = {}
         match action:
@@ -444,7 +457,7 @@ class StreamWorker:
                     return self._close_next()
             case Seal(_, epoch, is_urgent):
                 self._watch.turn(SNAPSHOT)
-                while self._writing is not None:  # nobody waits for that one any more
+                while self._writing is not None:  # finish a superseded checkpoint, and discard its reply
                     self.write_on()
                 self._writing = _Writing(epoch, self._graphs.write(epoch))
                 sealed = self.write_on()
@@ -455,11 +468,11 @@ class StreamWorker:
 
     @property
     def is_writing(self) -> bool:
-        """Whether a snapshot is being written, so that :meth:`write_on` should be called now and then."""
+        """Whether a checkpoint is in progress, so that :meth:`write_on` should be called regularly."""
         return self._writing is not None
 
     def write_on(self) -> Sealed | None:
-        """Writes slices of the snapshot, if there is one. Returns the answer to the ledger behind the last slice."""
+        """Writes any checkpoint in progress for about ``SLICES_S``. Returns the ledger's reply once it is complete."""
         writing = self._writing
         if writing is None:
             return None
@@ -472,22 +485,25 @@ class StreamWorker:
         return Sealed(self._settings.number, writing.epoch, tuple(writing.runs))
 
     def _set_floor(self, watermark: int) -> None:
-        """Notes up to where operators have closed: the floor of all partitions, of which only some are behind it."""
+        """Sets the watermark up to which operators have closed as a lower bound for all partitions' watermarks."""
         for shared in self._shared_times.values():
             shared.closed = watermark
 
     # ---- reading ----------------------------------------------------------------------------------
 
     def _read(self, partition: _Partition, now_s: float) -> bool:
-        """Reads a piece of a partition. Returns whether there were rows."""
+        """Reads one chunk of a partition into the operators. Returns whether there were rows.
+
+        ``now_s`` is the wall clock, or infinity in a replay.
+        """
         entry = self._graphs.entries[partition.source]
         file = partition.file
         watch = self._watch
         watch.turn(SOURCE)
         partition.time.begin_read(entry, None if now_s == math.inf else now_s)
         entry.turn(partition.own_name)
-        rows = file.rows
-        before = file.records + file.unreadable
+        rows_before = file.rows
+        records_before = file.records + file.unreadable
         bad = self._bad
         bad.file = file
         bad.history = partition.history
@@ -505,21 +521,21 @@ class StreamWorker:
             self._findings.file = ""
         if bad.error and not self._unclean and not file.can_halt:
             raise bad.error
-        watch.rows += file.rows - rows
-        self._rows_read[partition.source] += file.rows - rows
+        watch.rows += file.rows - rows_before
+        self._rows_read[partition.source] += file.rows - rows_before
         size = file.take_size()
         watch.size += size
         if limit is not None:
-            limit.end(file.rows - rows, size)
-        if file.records + file.unreadable == before:
+            limit.end(file.rows - rows_before, size)
+        if file.records + file.unreadable == records_before:
             if bad.error:
                 return False
-            self._has_rows |= file.has_moved  # so that a snapshot follows: the old file may be deleted
+            self._has_rows |= file.has_moved  # forces a checkpoint, because the old file may be deleted
             if file.is_pending:
                 return False
-            was = partition.state
+            old_state = partition.state
             partition.note_empty(file.clock_s())
-            if self._believe_last(partition) or partition.state != was:
+            if self._believe_last(partition) or partition.state != old_state:
                 self._changed[partition.cut.name] = partition
             return False
         future_rows, is_idle = partition.time.end_read(entry, file.clock_s(), was_idle=partition.state == "idle")
@@ -532,9 +548,9 @@ class StreamWorker:
         return True
 
     def _take(self, partition: _Partition, entry: SourceEntry, batches: Iterable[Any]) -> None:
-        """Gives batches to the operators. If a row ends the stream, that is the error of the bad rows.
+        """Feeds batches to the operators. If a bad row must end the stream, stores the error and returns.
 
-        Native windows take so little time for a batch that each call in this loop shows in their throughput.
+        Native windows process a batch so quickly that every call in this loop affects their throughput.
         """
         bad = self._bad
         file = partition.file
@@ -552,14 +568,14 @@ class StreamWorker:
                     partition.history.renumber(bad.first, file.batch_offsets())
                 self._take_carefully(entry, batch, number)
                 if retry and retry.partition == name and file.records >= retry.records:
-                    bad.error = bad.error or retry.error  # it has not failed again
+                    bad.error = bad.error or retry.error  # the failure did not recur, so report the original
             else:
                 try:
                     take(batch, number, bad.first)
                 except MrcoreError as error:
                     if bad.is_replaying or not is_of_row(error):
                         raise
-                    # A copy has no traceback, which would keep this worker's memory.
+                    # Copy the error to drop its traceback, which would keep this worker's memory alive.
                     bad.error = copy.copy(error)
                     self._unclean = (name, file.records)
             if bad.error:
@@ -569,29 +585,34 @@ class StreamWorker:
             turn(SOURCE)
             bad.first = file.records
 
-    def _take_carefully(self, entry: SourceEntry, batch: Any, number: int) -> None:
-        """Gives the operators the rows around those on which an expression fails."""
+    def _take_carefully(self, entry: SourceEntry, batch: Any, partition_number: int) -> None:
+        """Feeds a batch to the operators, skipping the rows on which an expression fails, as far as allowed."""
         bad = self._bad
         start = 0
         if not entry.failing:
-            self._take_whole(entry, batch, number, bad.first)
+            self._take_whole(entry, batch, partition_number, bad.first)
             return
-        for at, reason in (*entry.failing_rows(batch), (batch.rows, "")):
-            if at > start:
-                self._take_whole(entry, entry.failing[0].rows_of(batch, start, at), number, bad.first + start)
-            if bad.error or not reason or not bad.skip_failed(at, expression_error(reason), reason):
+        for index, reason in (*entry.failing_rows(batch), (batch.rows, "")):
+            if index > start:
+                self._take_whole(
+                    entry, entry.failing[0].rows_of(batch, start, index), partition_number, bad.first + start
+                )
+            if bad.error or not reason or not bad.skip_failed(index, expression_error(reason), reason):
                 return
-            start = at + 1
+            start = index + 1
 
-    def _take_whole(self, entry: SourceEntry, batch: Any, number: int, first: int) -> None:
-        entry.take(batch, number, first)
-        if self._bad.error and entry.is_forked:  # another operator has the rows behind the bad one, so no cut is right
+    def _take_whole(self, entry: SourceEntry, batch: Any, partition_number: int, first: int) -> None:
+        """Feeds a batch to the operators, and raises a bad row's error if the stream cannot stop before that row."""
+        entry.take(batch, partition_number, first)
+        # Another operator already has the rows after the bad row, so no offset is consistent.
+        if self._bad.error and entry.is_forked:
             raise self._bad.error
 
     def _believe_last(self, partition: _Partition) -> bool:
-        """Lets the last row of a silent partition move time, although it is far ahead of those before it.
+        """Lets a silent partition's last row advance event time despite a large jump. Returns whether it did.
 
-        No other row decides about it, and its window would stay open. A row that is ahead of the clock has to wait.
+        A jump normally needs a second row to confirm it. None is coming, so the row's window would stay open. A row
+        that is ahead of the wall clock still has to wait.
         """
         greatest, ahead, floor = partition.time.times
         is_silent = partition.shared_time.idle_us is not None and partition.state in ("idle", "finished")
@@ -601,13 +622,13 @@ class StreamWorker:
         times = (max(greatest, ahead), TIME_MIN, floor)
         entry.times = times
         partition.time.times = times
-        # the journal gets this decision
         partition.time.watermark = entry.watermark
+        # Force a new journal entry for the partition, which records this decision.
         partition.is_new = True
         return True
 
     def _read_again(self, partition: _Partition, cut: PartitionCut) -> InputChange | None:
-        """Reads a partition up to where it was cut before. Returns how its input has changed since, if it has."""
+        """Replays a partition up to its journaled offsets. Returns how its input has changed since, or None."""
         file = partition.file
         missing_rows = 0
         partition.time.replay(cut)
@@ -640,30 +661,45 @@ class StreamWorker:
     # ---- the end of an epoch ------------------------------------------------------------------------
 
     def _cut(self, epoch: int) -> CutDone:
-        cuts = [cut for one in self._partitions.values() if (cut := one.take_cut()) is not None]
+        """Ends an epoch's reading, and returns the offsets of the changed partitions and the counters."""
+        cuts = [cut for partition in self._partitions.values() if (cut := partition.take_cut()) is not None]
         latest = self._latest() if self._program.has_timers else ()
-        self._partitions = {name: one for name, one in self._partitions.items() if one.state != "finished"}
-        counted = self._counted([*self._counters.items(), *self._graphs.counters().items()])
+        self._partitions = {
+            name: partition for name, partition in self._partitions.items() if partition.state != "finished"
+        }
+        counters_and_findings = self._counted([*self._counters.items(), *self._graphs.counters().items()])
         self._counters.clear()
         self._changed = {}
         self._has_rows = False
         self._counted_s = time.monotonic()
-        return CutDone(self._settings.number, epoch, tuple(cuts), self._silence_us, *counted, self._filtered_us, latest)
+        return CutDone(
+            self._settings.number,
+            epoch,
+            tuple(cuts),
+            self._silence_us,
+            *counters_and_findings,
+            self._filtered_us,
+            latest,
+        )
 
     def _latest(self) -> tuple[tuple[int, int], ...]:
-        """Returns the greatest event time of each source. Windows may take rows without a run of the clock."""
+        """Returns (source number, greatest event time) for each source.
+
+        The partitions' times are included, because windows may consume rows without running the source's clock.
+        """
         latest = {number: entry.latest for number, entry in self._graphs.entries.items()}
         for partition in self._partitions.values():
             latest[partition.source] = max(latest[partition.source], partition.time.times[0])
         return tuple(latest.items())
 
     def _counted(self, counters: Iterable[tuple[str, int]]) -> tuple[tuple[tuple[str, int], ...], tuple[Finding, ...]]:
-        """Returns counters, with those of skipped rows and of findings since the last call, and these findings."""
-        found = self._findings.take()
-        of_findings = found and [(one.kind.counter, one.count) for one in found if one.count]
-        return (*counters, *self._bad.take_count(), *of_findings), found
+        """Returns ``counters`` extended by the new counts of skipped rows and findings, and the new findings."""
+        findings = self._findings.take()
+        finding_counters = findings and [(finding.kind.counter, finding.count) for finding in findings if finding.count]
+        return (*counters, *self._bad.take_count(), *finding_counters), findings
 
     def _close(self, action: Close) -> Laid | Staged:
+        """Stages an epoch's pass-through rows, and starts to close its stateful operators."""
         self._set_floor(action.watermark)
         self._closing = action
         self._unclosed = list(self._stateful_names)
@@ -673,7 +709,7 @@ class StreamWorker:
         return self._close_next()
 
     def _close_next(self) -> Laid | Staged:
-        """Closes operators until one needs what other workers have, or all have made their rows."""
+        """Closes operators in order until one needs an exchange or all have emitted. Returns the reply to send."""
         action = self._closing
         while self._unclosed:
             self._watch.turn(OPERATOR)
@@ -686,13 +722,13 @@ class StreamWorker:
             del self._unclosed[0]
         self._epoch = action.epoch + 1
         self._owes_counts = True
-        counted = self._counted(self._graphs.counters().items())
-        return Staged(self._settings.number, action.epoch, tuple(self._outputs), *counted)
+        counters_and_findings = self._counted(self._graphs.counters().items())
+        return Staged(self._settings.number, action.epoch, tuple(self._outputs), *counters_and_findings)
 
     def _emit(self, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> None:
-        """Makes the rows of a part out of what workers have closed."""
+        """Emits one part's rows of the operator being closed, from the records of all workers."""
         name = self._unclosed[0]
-        # The work of a keyed operator is in its rows, and that of an aggregate is done by now.
+        # A keyed operator does its work while it emits. An aggregate is done by now, so its time counts for the sink.
         self._watch.turn(OPERATOR if isinstance(self._program.named[name], Keyed) else SINK)
         try:
             self._outputs += self._graphs.emit(name, self._closing.epoch, part, closed)
@@ -703,8 +739,8 @@ class StreamWorker:
             ) from error
 
     def _take_counts(self) -> tuple[OperatorCounts, ...]:
-        """Returns what each operator has done since the last call."""
+        """Returns each operator's state size and its row counts since the last call."""
         self._owes_counts = False
-        read = {source.name: self._rows_read[source.number] for source in self._program.sources}
+        rows_read = {source.name: self._rows_read[source.number] for source in self._program.sources}
         self._rows_read = dict.fromkeys(self._rows_read, 0)
-        return self._graphs.take_counts(read)
+        return self._graphs.take_counts(rows_read)

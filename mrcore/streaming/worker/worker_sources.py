@@ -1,4 +1,4 @@
-"""All sources of a stream as one worker has them: an opener for each, and the handles of its partitions."""
+"""A worker's side of a stream's sources: an opener for each, and the handles of the assigned partitions."""
 
 from __future__ import annotations
 
@@ -23,22 +23,23 @@ if TYPE_CHECKING:
 
 
 class ReadSource(NamedTuple):
-    """A source, and how its messages hold rows, if it has messages."""
+    """A source, with the format that decodes its messages into rows if it is a message source."""
 
     source: StreamSource
     message_format: MessageFormat | None = None
 
 
 class WorkerSources:
-    """The openers of a worker; see :class:`mrcore.connectors.partitions.PartitionOpener`.
+    """A worker's :class:`mrcore.connectors.partitions.PartitionOpener` for each source.
 
     Args:
-        sources: by their numbers.
-        memory, is_remote, check: as of :class:`mrcore.connectors.partitions.WorkerPlace`.
-        tell: the same, with the number of the source as its first argument.
+        sources: the sources by number.
+        memory, is_remote, check: see :class:`mrcore.connectors.partitions.WorkerPlace`.
+        tell: sends a message to an enumerator. It gets the source's number, the message, and whether to wait for a
+            reply.
 
     Attributes:
-        handles: of the partitions that are about to be opened, by their names in the journal.
+        handles: the handles of partitions that are about to be opened, by their names in the journal.
     """
 
     def __init__(
@@ -68,15 +69,17 @@ class WorkerSources:
         return opener.open(self.handles.pop(cut.name), position, cut.rows, is_first_cut=bool(assign.reached))
 
     def descriptors(self) -> list[int]:
-        """Returns those that can be read when there may be new rows; none: ask often."""
+        """Returns the fds that become readable on new rows, or an empty list if the caller must poll."""
         descriptors = [opener.fileno() for opener in self.openers.values()]
         return [] if min(descriptors) < 0 else descriptors
 
     def clear(self) -> None:
+        """Consumes the pending notifications of all sources."""
         for opener in self.openers.values():
             opener.clear()
 
     def rest(self) -> None:
+        """Lets each source do its housekeeping, at the end of an epoch or when there is no input."""
         for opener in self.openers.values():
             opener.rest()
 
@@ -86,4 +89,5 @@ class WorkerSources:
 
 
 def _skip(row: SkippedRow, error: Callable[[], MrcoreError]) -> bool:
+    """Skips an unparsable row if the current worker allows it, and returns whether it did."""
     return bad_rows.current().skip_unreadable(row, error)
