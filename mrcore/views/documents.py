@@ -1,7 +1,7 @@
-"""The small files of a view, which say what counts: ``CURRENT`` in its folder, ``LIVE`` and ``STREAM`` in a live part.
+"""The metadata files of a view: ``CURRENT`` in its directory, and ``LIVE`` and ``STREAM`` in a live part.
 
-Each is one line of JSON that a rename replaces. It begins with the checksum of the rest, so a reader sees from the
-first bytes whether it has changed. Times are microseconds since 1970.
+Each is one line of JSON, replaced atomically by a rename. It begins with the checksum of the rest, so a reader can
+detect a change from the first bytes. Times are microseconds since 1970.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ LIVE = b"LIVE"
 STREAM = b"STREAM"
 BYTES_MAX = 64 << 20
 FRESH_S = 0.001
-"""For how long a reader trusts what it has seen of the documents. To look takes longer than to find a key."""
+"""How long a reader caches the metadata files. Checking them takes longer than looking up a key."""
 REBUILD = "write the view again, with write_view() or 'mrcore view rebuild'"
 RESTART = "restart its stream to repair damage from a power failure; otherwise start a stream with a new state"
 
@@ -37,10 +37,10 @@ _STAMP_SIZE = 30
 
 
 class Part(msgspec.Struct, frozen=True):
-    """A key file beside the document that names it.
+    """A key file, in the same directory as the metadata file that lists it.
 
     Attributes:
-        first, last: the epochs whose rows it has; 0 for a batch part.
+        first, last: the range of epochs that it covers; 0 for a batch part.
     """
 
     name: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-z-]+\.keys\Z")]
@@ -51,11 +51,11 @@ class Part(msgspec.Struct, frozen=True):
 
 
 class CutNote(msgspec.Struct, frozen=True):
-    """Up to where the batch part has read the input of a stream.
+    """The source offsets up to which the batch part has read a stream's input.
 
     Attributes:
-        epoch: the last one that it covers.
-        files: the path that each file had, and how many of its bytes count.
+        epoch: the last epoch that the batch part covers.
+        files: each file's path at that time, and the number of its bytes that are covered.
     """
 
     epoch: Count
@@ -63,12 +63,12 @@ class CutNote(msgspec.Struct, frozen=True):
 
 
 class Link(msgspec.Struct, frozen=True):
-    """The stream of a view.
+    """A reference to the stream that feeds a view.
 
     Attributes:
-        id: of the stream.
-        folder: of its live part: absolute, or in the folder of the view.
-        state: of the stream.
+        id: the stream's ID.
+        folder: the directory of its live part: absolute, or relative to the view's directory.
+        state: the stream's state directory.
     """
 
     id: str
@@ -80,9 +80,9 @@ class Current(msgspec.Struct, frozen=True):
     """The version of a view that readers see.
 
     Attributes:
-        number: counts the versions of the folder, from 1 on.
-        made: when it became the current one.
-        rank: streams that write into the folder are numbered as they begin; none up to this one may take it over.
+        number: the version number within the directory, starting at 1.
+        made: when it became the current version.
+        rank: streams that write to the directory are numbered as they start; only a higher number may take it over.
     """
 
     name: str
@@ -99,10 +99,10 @@ class Live(msgspec.Struct, frozen=True):
     """The files that a stream has published.
 
     Attributes:
-        stream: its id.
-        since, epoch: the files have the rows of all epochs behind the first, up to the second.
-        watermark: at that epoch.
-        parts: the oldest first. None has epochs from both sides of a cut that a version may name.
+        stream: the stream's ID.
+        since, epoch: the files cover the epochs after ``since``, up to and including ``epoch``.
+        watermark: the watermark at ``epoch``.
+        parts: the files, the oldest first. No file spans a cut that a version may refer to.
     """
 
     stream: str
@@ -113,19 +113,19 @@ class Live(msgspec.Struct, frozen=True):
 
 
 class StreamNotes(msgspec.Struct, frozen=True):
-    """What a batch job must know of a stream to replace some of its epochs.
+    """The contents of ``STREAM``: the metadata that a batch job needs to replace some of a stream's epochs.
 
     Attributes:
-        id, state: of the stream.
-        name, form: of its view.
-        steps: a digest of its program without the names of the input.
-        refusal: why no batch part can be merged with its rows; empty: one can.
-        rank: as of :class:`Current`; 0: the live part is in the state.
-        view: the folder that the live part is for; empty: nobody has said so yet.
+        id, state: the stream's ID and state directory.
+        name, form: the name and schema of its view.
+        steps: a digest of its program, without the input paths.
+        refusal: why no batch part can be merged with its rows; empty if one can.
+        rank: see :class:`Current`; 0 if the live part is in the state directory.
+        view: the directory of the view that the live part belongs to; empty until a batch job claims it.
         since: no reader needs the epochs up to this one.
-        cuts: the epochs behind which a generation begins, ascending.
-        cut_time, watermark: when the last cut was taken, and how far event time had come.
-        build: the versions of mrcore and Python that computed ``steps``; empty: mrcore 0.9.0.
+        cuts: the epochs after which a new generation begins, ascending.
+        cut_time, watermark: the wall-clock time and the watermark at the last cut.
+        build: the versions of mrcore and Python that computed ``steps``; empty for mrcore 0.9.0.
     """
 
     id: str
@@ -144,22 +144,22 @@ class StreamNotes(msgspec.Struct, frozen=True):
 
 
 def now_us() -> int:
-    """Returns the time of day."""
+    """Returns the current time in microseconds since 1970."""
     return time.time_ns() // 1000
 
 
 def encode_document(document: Current | Live | StreamNotes) -> bytes:
-    """Returns the bytes of a file. Python's own JSON keeps paths that are not UTF-8."""
+    """Encodes a metadata file with its checksum. The standard ``json`` module preserves non-UTF-8 paths."""
     content = {"format": "mrcore-view", "version": VERSION, **msgspec.to_builtins(document)}
     rest = json.dumps(content)[1:].encode() + b"\n"
     return b'{"check": "%s", %s' % (xxh3_64_hexdigest(rest).encode(), rest)
 
 
 def decode_document(data: bytes, kind: type[T], path: bytes) -> T:
-    """Returns what :func:`encode_document` encoded.
+    """Verifies and decodes the output of :func:`encode_document`.
 
     Raises:
-        CorruptionError: it did not encode this, or another release of mrcore did.
+        CorruptionError: the data is corrupt, or has another format version.
     """
     remedy = "remove the file, and " + REBUILD if kind is Current else RESTART
     stamp = _STAMP.match(data)
@@ -168,30 +168,30 @@ def decode_document(data: bytes, kind: type[T], path: bytes) -> T:
     try:
         content = json.loads(data)
         if (version := content.get("version")) != VERSION:
-            what = f"the view has version {shown(str(version)[:20])}, but this release reads version {VERSION}"
-            raise CorruptionError(f"{what}: {shown(path)}: use the release that wrote it")
+            problem = f"the view has version {shown(str(version)[:20])}, but this release reads version {VERSION}"
+            raise CorruptionError(f"{problem}: {shown(path)}: use the release that wrote it")
         return msgspec.convert(content, kind)
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise CorruptionError(f"corrupt view file: {shown(path)}: {shown(str(error))}: {remedy}") from error
 
 
 def write_document(path: bytes, document: Current | Live | StreamNotes, *, sync: bool = True) -> None:
-    """Replaces a file by one rename; arguments and errors are those of :func:`replace_file`."""
+    """Replaces a metadata file atomically; see :func:`replace_file` for ``sync`` and errors."""
     replace_file(path, encode_document(document), sync=sync)
 
 
 def read_document(path: bytes, kind: type[T]) -> T | None:
-    """Returns the content of a file; None if there is none. Errors are those of :meth:`Watched.read`."""
+    """Returns a decoded metadata file, or None if it does not exist; see :meth:`Watched.read` for errors."""
     return Watched(path, kind).read()
 
 
 def let_readers_look() -> None:
-    """Waits until no reader trusts what it saw before. So a question behind the caller's return sees the change."""
+    """Sleeps until the readers' cached metadata has expired, so that later queries see the caller's change."""
     time.sleep(FRESH_S)
 
 
 class Watched(Generic[T]):
-    """A document that is read again and again. One thread may use it at a time."""
+    """A metadata file that is decoded again only when its checksum changes. Not thread-safe."""
 
     def __init__(self, path: bytes, kind: type[T]) -> None:
         self.path = path
@@ -200,11 +200,11 @@ class Watched(Generic[T]):
         self._content: T | None = None
 
     def read(self) -> T | None:
-        """Returns the content, which is the same object as long as the file is the same; None if there is no file.
+        """Returns the decoded file, as the same object while it is unchanged, or None if it does not exist.
 
         Raises:
-            CorruptionError: it is damaged, or of another version.
-            InputError: it cannot be read.
+            CorruptionError: the file is corrupt, or has another format version.
+            InputError: the file cannot be read.
         """
         if self._stamp is None or read_beginning(self.path, _STAMP_SIZE) != self._stamp:
             data = read_beginning(self.path, BYTES_MAX)

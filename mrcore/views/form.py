@@ -1,4 +1,4 @@
-"""What the rows of a view are like, and how the parts of one key are put together."""
+"""The schema of a view, including how the values of one key from several parts are combined."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ _STATES_OF = {
     "rows": (), "values": (), "state": ("sum", "min", "max"), "mean": ("sum",), "variance": ("sum",),
     "deviation": ("sum",), "correlation": ("sum",), "top": ("top",),
 }  # fmt: skip
-"""The results that states can have, and of which kinds their first state may be."""
+"""For each kind of result, the kinds of aggregate state that may be its first input."""
+# For each kind of result, the kinds of the additional states that it needs
 _MORE_OF = {
     "variance": ("squares",), "deviation": ("squares",), "correlation": ("sum", "squares", "squares", "products"),
 }  # fmt: skip
@@ -22,20 +23,20 @@ _TEXTS = ("string", "binary", "json")
 
 
 class Form(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a view holds. Parts can be merged if their forms are equal.
+    """The schema of a view. Parts can be merged only if their forms are equal.
 
     Attributes:
-        kind: ``counts``: numbers of words, which are added. ``groups``: states of aggregates, which are merged and then
-            finished. ``rows`` and ``pairs``: finished values, of which the newest one counts.
-        columns: name and type of each column of rows.
-        key: the columns that name a row.
-        least: of counts, the least number that is shown.
-        states: of groups, kind and type of each state, and how many values it has (``csrc/aggregates/mr_state.h``).
-        results: of groups, how each column is made: kind, state, state of its nulls, and further states
-            (``csrc/groupby/mr_result.h``).
+        kind: ``counts`` for word counts, which are added; ``groups`` for aggregate states, which are merged and then
+            finalized; ``rows`` or ``pairs`` for final values, of which the newest wins.
+        columns: the name and type of each column.
+        key: the key columns.
+        least: for counts, the smallest count that is visible.
+        states: for groups, each state's kind, type and number of values (``csrc/aggregates/mr_state.h``).
+        results: for groups, how each column is computed: its kind, its state, the state that counts its nulls, and
+            further states (``csrc/groupby/mr_result.h``).
 
     Raises:
-        ValueError: the fields do not fit together. Native code relies on that.
+        ValueError: the fields are inconsistent. Native code relies on this check.
     """
 
     kind: Literal["counts", "groups", "rows", "pairs"]
@@ -56,10 +57,11 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def is_added(self) -> bool:
-        """Whether each part has what some of the input added to a key; else it has the key's whole value."""
+        """Whether each part holds a partial aggregate of a key, rather than its complete value."""
         return self.kind in ("counts", "groups")
 
     def _has_states(self) -> bool:
+        """Returns whether there is one result per column, and the states are valid and start with the row count."""
         return (
             len(self.results) == len(self.columns) > 0
             and 0 < len(self.states) <= 8 * COLUMNS_MAX
@@ -68,19 +70,23 @@ class Form(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
     def _is_result(self, result: tuple[str, int, int, tuple[int, ...]]) -> bool:
-        kind, source, nulls, more = result
+        """Returns whether a result refers to an existing key column, or to states of the kinds that it needs."""
+        kind, source, nulls, extra_states = result
         if kind == "key":
-            return 0 <= source < len(self.key) and not nulls and not more
-        if kind not in _STATES_OF or not all(0 <= index < len(self.states) for index in (source, nulls, *more)):
+            return 0 <= source < len(self.key) and not nulls and not extra_states
+        if kind not in _STATES_OF or not all(0 <= index < len(self.states) for index in (source, nulls, *extra_states)):
             return False
         return (
             self.states[source][0] in (_STATES_OF[kind] or ("rows",))
             and self.states[nulls][0] == ("rows" if kind == "rows" else "nulls")
-            and tuple([self.states[index][0] for index in more]) == _MORE_OF.get(kind, ())
+            and tuple([self.states[index][0] for index in extra_states]) == _MORE_OF.get(kind, ())
         )
 
 
-def _is_state(kind: str, of: str, limit: int) -> bool:
-    if of not in TYPES or not (1 <= limit <= TOP_MAX if kind == "top" else limit == 0):
+def _is_state(kind: str, value_type: str, limit: int) -> bool:
+    """Returns whether views support an aggregate state of this kind, value type and number of values."""
+    if value_type not in TYPES or not (1 <= limit <= TOP_MAX if kind == "top" else limit == 0):
         return False
-    return kind in ("nulls", "min", "max", "top") or (kind in ("sum", "squares", "products") and of not in _TEXTS)
+    return kind in ("nulls", "min", "max", "top") or (
+        kind in ("sum", "squares", "products") and value_type not in _TEXTS
+    )

@@ -1,12 +1,12 @@
-"""The live part of a view, as its stream writes it: a key file for each epoch, of which neighbours are merged.
+"""Writes the live part of a view: one key file per epoch, with adjacent files merged over time.
 
-A *generation* is the epochs between two cuts. No file has epochs of two generations, so that a version can take all
-files behind its cut, and no others. A file is merged with the one before it as soon as that is not much larger. So a
-generation has few files, and a key is written again only a few times (O'Neil et al., "The log-structured merge-tree",
-Acta Informatica 33, 1996).
+A *generation* is the range of epochs between two cuts. No file spans two generations, so a version of the view can use
+exactly the files after its cut. A file is merged with its predecessor as soon as that is not much larger. A generation
+therefore has few files, and a key is rewritten only a few times (O'Neil et al., "The log-structured merge-tree", Acta
+Informatica 33, 1996).
 
-Only the stream writes here, but for one thing: a batch job notes in ``STREAM`` which view the files are for. Both
-change that file only in their turn (:func:`mrcore.storage.filesystem.folder_lock.taking_turn`).
+Only the stream writes here, except that a batch job records in ``STREAM`` which view the files belong to. Both change
+that file only under a lock (:func:`mrcore.storage.filesystem.folder_lock.taking_turn`).
 """
 
 from __future__ import annotations
@@ -43,29 +43,29 @@ if TYPE_CHECKING:
     from typing_extensions import Buffer
 
 GROWTH = 2
-"""A file that is at most so many times larger than what is newer is merged with that."""
+"""An older file is merged with the newer data if it is at most this many times larger."""
 SMALL_BYTES = 64 << 10
-"""A smaller file is merged with whatever follows: that costs less than all readers' searches in one more file."""
+"""A file up to this size is always merged with the next, which is cheaper than an extra file in every lookup."""
 CUTS_MAX = 16
-"""How many cuts a batch job can choose from. Each costs the readers some more files."""
+"""The maximum number of cuts that a batch job can choose from. Each adds files for readers to search."""
 UNCLAIMED_US = 24 * 3600 * 1_000_000
-"""If no batch job has begun to write a view so long after a cut, the cut was taken for something else."""
+"""If no batch job starts to write a view within this time after a cut, the cut is assumed to have another purpose."""
 _ANEW = "start a stream with a new state"
 
 
 class Generations:
-    """The files of a stream's view.
+    """Manages the key files of a view's live part.
 
     Args:
-        folder: has ``STREAM``.
-        begun: what there was at the snapshot with which the stream begins.
+        folder: the live part's directory, which contains ``STREAM``.
+        begun: the files as of the checkpoint from which the stream starts.
 
     Attributes:
-        live: what there is now; :meth:`show` tells readers.
+        live: the current files, which :meth:`show` publishes to readers.
 
     Raises:
-        CorruptionError: a file is damaged or gone.
-        OutputExistsError, DiskFullError: one cannot be written.
+        CorruptionError: a file is corrupt or missing.
+        OutputExistsError, DiskFullError: a file cannot be written.
     """
 
     def __init__(self, folder: bytes, begun: Live) -> None:
@@ -73,12 +73,13 @@ class Generations:
         self.live = begun
         self._notes = Watched(os.path.join(folder, STREAM), StreamNotes)
         self._current = Watched(b"", Current)
-        self._token = secrets.token_hex(4)  # readers may still have the files of an earlier run, cut in other ways
+        # Makes file names unique per run: readers may still use an earlier run's files, whose epochs differed.
+        self._token = secrets.token_hex(4)
         self._follow_notes()
 
     @property
     def notes(self) -> StreamNotes:
-        """What ``STREAM`` says now."""
+        """The current contents of ``STREAM``."""
         notes = self._notes.read()
         if notes is None or notes.id != self.live.stream:
             raise CorruptionError(f"the live part of a view is missing: {shown(self.folder)}: {_ANEW}")
@@ -86,11 +87,12 @@ class Generations:
 
     @property
     def current(self) -> Current | None:
-        """The version of the view that the files are for, whatever its stream is; None: there is none that parses."""
+        """The current version of the view, even if another stream feeds it; None if it is missing or unreadable."""
         view = self.notes.view
         path = os.path.join(os.fsencode(view), CURRENT)
         self._current = self._current if path == self._current.path else Watched(path, Current)
-        with contextlib.suppress(CorruptionError, InputError):  # its readers say so; the stream only keeps more files
+        # Readers report these errors. The stream merely retains more files.
+        with contextlib.suppress(CorruptionError, InputError):
             return self._current.read() if view else None
         return None
 
@@ -100,82 +102,85 @@ class Generations:
         return epoch > notes.since and bool(notes.cuts or notes.rank)
 
     def add(self, epoch: int, records: Iterable[Buffer]) -> None:
-        """Takes the sorted records of the next epoch with rows."""
+        """Writes the sorted records of the next non-empty epoch, unless no reader can need them."""
         self._drop()
-        if self.wants(epoch):  # which that may have changed
+        if self.wants(epoch):  # dropping generations may have changed the answer
             self._merge([*self.live.parts, self._write(epoch, epoch, records)])
 
     def move_on(self, epoch: int, watermark: int) -> None:
-        """Notes that the files have all rows up to an epoch."""
+        """Records that the files are complete up to ``epoch`` and ``watermark``."""
         self.live = replace(self.live, epoch=max(epoch, self.live.epoch), watermark=max(watermark, self.live.watermark))
 
     def cut(self, epoch: int, watermark: int) -> None:
-        """Begins a generation behind an epoch, durably. The journal must have that epoch for good."""
+        """Durably starts a new generation after ``epoch``, which must already be synced in the journal."""
         self._drop()
         with taking_turn(self.folder):
             notes = self.notes
             served = self._served()
             cuts = sorted({*notes.cuts, epoch})
             if len(cuts) > CUTS_MAX:
-                cuts.remove(next(one for one in cuts if one != served))
+                cuts.remove(next(cut for cut in cuts if cut != served))
             since = notes.since if notes.rank or served is not None else cuts[0]
             self._note(replace(notes, since=since, cuts=tuple(cuts), cut_time=now_us(), watermark=watermark))
         self._merge(self.live.parts)
 
     def show(self, pinned: Collection[str]) -> None:
-        """Tells readers what there is, and removes the other files.
+        """Publishes the current file list to readers, and removes unreferenced key files.
 
         Args:
-            pinned: names of files that stay for a snapshot of the stream.
+            pinned: the names of files to retain for the stream's checkpoints.
         """
         self._drop()
         write_document(os.path.join(self.folder, LIVE), self.live, sync=False)
-        kept = {*pinned, *[part.name for part in self.live.parts]}
+        referenced = {*pinned, *[part.name for part in self.live.parts]}
         with writing(self.folder):
             for name in os.listdir(os.fsdecode(self.folder)):
-                if name.endswith(".keys") and name not in kept:
+                if name.endswith(".keys") and name not in referenced:
                     os.unlink(os.path.join(self.folder, name.encode()))
 
     def sync(self, parts: Iterable[Part]) -> None:
-        """Makes files durable; from any thread."""
+        """Syncs the given files to disk. Any thread may call this."""
         with writing(self.folder):
             for part in parts:
                 sync_file(os.path.join(self.folder, part.name.encode()))
             sync_file(self.folder)
 
     def _served(self) -> int | None:
-        """Returns the epoch behind which readers take the files; None: they take none."""
+        """Returns the epoch after which readers use this stream's files, or None if they use none."""
         current = self.current
         if current is None or current.stream is None or current.stream.id != self.live.stream:
             return None
         return 0 if current.cut is None else current.cut.epoch
 
     def _drop(self) -> None:
-        """Lets go of the generations that a batch part has replaced, or that nobody has wanted."""
+        """Drops the generations that a batch part has replaced, or that no batch job has claimed in time."""
         notes = self.notes
         served = self._served()
         if served is not None and served > notes.since:
             with taking_turn(self.folder):
-                with writing(self._current.path):  # else a power failure could bring back a version that needs them
+                # Sync CURRENT first, or a power failure could bring back a version that needs the dropped files.
+                with writing(self._current.path):
                     sync_file(os.path.dirname(self._current.path))
                 notes = self.notes
-                self._note(replace(notes, since=served, cuts=tuple([one for one in notes.cuts if one >= served])))
+                self._note(replace(notes, since=served, cuts=tuple([cut for cut in notes.cuts if cut >= served])))
         elif notes.cuts and not notes.view and now_us() - notes.cut_time > UNCLAIMED_US:
             with taking_turn(self.folder):
                 if not self.notes.view:
                     self._note(replace(notes, since=max(self.live.epoch, notes.cuts[-1]), cuts=()))
 
     def _note(self, notes: StreamNotes) -> None:
+        """Writes ``STREAM``, and updates the file list to match."""
         write_document(self._notes.path, notes)
         self._follow_notes()
 
     def _follow_notes(self) -> None:
+        """Removes from the file list the parts that, according to ``STREAM``, no reader needs."""
         notes = self.notes
         parts = tuple([part for part in self.live.parts if part.last > notes.since])
         self.live = replace(self.live, since=notes.since, parts=parts)
 
     def _merge(self, parts: Iterable[Part]) -> None:
-        """Makes these the files, after it has merged those that are due."""
+        """Sets the file list to ``parts``, merging small or similarly sized neighbours within each generation."""
         cuts = self.notes.cuts
         groups = list[list[Part]]()
         for part in parts:
@@ -189,6 +194,7 @@ class Generations:
         self._follow_notes()
 
     def _one_of(self, parts: list[Part]) -> Part:
+        """Merges consecutive parts into one key file, and returns it."""
         if len(parts) == 1:
             return parts[0]
         form = self.notes.form

@@ -1,4 +1,4 @@
-"""The bytes of the keys of a view, which sort as the keys do (``csrc/values/mr_ordered.h``), and ranges of them."""
+"""Encodes a view's keys and key ranges as normalized keys (``csrc/values/mr_ordered.h``)."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ _CLASSES = {
     "timestamp": datetime.datetime,
     **dict.fromkeys(DECIMALS, Decimal),
 }
-_EXACT = Context(prec=40, traps=[InvalidOperation])  # that of the asking thread may have too few digits
+_EXACT = Context(prec=40, traps=[InvalidOperation])  # the calling thread's context may have too few digits
+# The encoding of a text value, and the tag bytes of the other types
 _TEXT = re.compile(rb"\x41(?:[^\0]|\0\xff)*\0")
 _FLOAT = 0x30
 _ZERO = 0x18
@@ -35,31 +36,31 @@ _NULL = 0x01
 
 
 class Keys(Protocol):
-    """Makes bytes of what users ask for. All methods raise UsageError for what is no key of the view."""
+    """Encodes the keys of user queries. All methods raise UsageError for a key that does not fit the view."""
 
     def whole(self, key: Any) -> bytes:
-        """Returns the bytes of a key."""
+        """Returns the encoding of a complete key."""
 
     def bound(self, key: Any) -> bytes:
-        """Returns bytes behind all smaller keys and not behind this one, of which the first columns are enough."""
+        """Returns a range bound above all smaller keys and at most ``key``, which may be only leading columns."""
 
     def prefix(self, key: Any) -> bytes:
-        """Returns what all keys begin with that have these first columns; if the last one is text, it may go on."""
+        """Returns the encoded prefix of all keys with these leading columns. A final text value is itself a prefix."""
 
 
 def keys_of(form: Form) -> Keys:
-    """Returns what knows the keys of such a view."""
+    """Returns the key encoder for a view's schema."""
     return WordKeys() if form.kind == "counts" else PairKeys() if form.kind == "pairs" else RowKeys(form)
 
 
 def behind(prefix: bytes) -> bytes | None:
-    """Returns the least key behind all that begin with a prefix; None: there is none."""
-    kept = prefix.rstrip(b"\xff")
-    return kept[:-1] + bytes([kept[-1] + 1]) if kept else None
+    """Returns the least key greater than all keys with this prefix, or None if there is none."""
+    stripped = prefix.rstrip(b"\xff")
+    return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else None
 
 
 class WordKeys:
-    """Words are their own bytes; see :class:`Keys`."""
+    """The :class:`Keys` of word counts: a word is encoded as its own bytes."""
 
     def whole(self, key: Any) -> bytes:
         if type(key) is bytes:
@@ -74,28 +75,28 @@ class WordKeys:
 
 
 class PairKeys:
-    """Keys that functions made; see :class:`Keys`. Text is the same key as its bytes, and tuples are taken apart.
+    """The :class:`Keys` of pairs from user functions. A str equals its UTF-8 bytes, and tuples are flattened.
 
-    None comes first, as in the keys of rows.
+    None sorts first, as in the keys of rows.
 
     Attributes:
-        types: of the values in a key, once :meth:`learn` knows them. Then 1 is the same key as 1.0, as in a dict.
+        types: the types of a key's values, once :meth:`learn` has inferred them. Then 1 equals 1.0, as in a dict.
     """
 
     types: tuple[type, ...] = ()
 
     def learn(self, key: bytes) -> None:
-        """Takes the bytes of a key of the view. All keys of a job have the same types, where they are not None."""
+        """Infers :attr:`types` from an encoded key. All keys of a job have the same types, apart from None."""
         types = list[type]()
-        at = 0
-        while at < len(key):
-            if key[at] == _NULL:
+        offset = 0
+        while offset < len(key):
+            if key[offset] == _NULL:
                 types.append(self.types[len(types)] if len(types) < len(self.types) else NoneType)
-                at += 1
+                offset += 1
                 continue
-            text = _TEXT.match(key, at)
-            types.append(bytes if text else float if key[at] == _FLOAT else int)
-            at = text.end() if text else at + 1 + (8 if key[at] == _FLOAT else abs(key[at] - _ZERO))
+            text = _TEXT.match(key, offset)
+            types.append(bytes if text else float if key[offset] == _FLOAT else int)
+            offset = text.end() if text else offset + 1 + (8 if key[offset] == _FLOAT else abs(key[offset] - _ZERO))
         self.types = (*types, *self.types[len(types) :])
 
     def whole(self, key: Any) -> bytes:
@@ -104,7 +105,10 @@ class PairKeys:
     bound = whole
 
     def stored(self, key: Any) -> bytes:
-        """Does :meth:`whole` for a key that is being written. Its bytes would not say how many places a Decimal has."""
+        """Encodes a key for writing, and raises UsageError if the encoding would be ambiguous.
+
+        For example, it would not record how many decimal places a Decimal has.
+        """
         values = self._values(key)
         for value in values:
             if type(value) in (Decimal, datetime.time, datetime.timedelta):
@@ -114,8 +118,8 @@ class PairKeys:
                 )
         # Otherwise ((None, None), None) would have the bytes of (None, (None, None)).
         if None in values and isinstance(key, tuple) and values.count(None) > key.count(None):
-            what = "a view in a directory cannot have None inside an inner tuple of its keys"
-            raise UsageError(f"{what}: {key!r}: make the key one flat tuple")
+            problem = "a view in a directory cannot have None inside an inner tuple of its keys"
+            raise UsageError(f"{problem}: {key!r}: make the key one flat tuple")
         return _ended(values, key)
 
     def prefix(self, key: Any) -> bytes:
@@ -123,26 +127,27 @@ class PairKeys:
         return _ended(values, key)[: -1 if values and type(values[-1]) is bytes else None]
 
     def _typed(self, key: Any) -> list[Any]:
-        """Returns the values in a key, with numbers as the view has them: ints and floats do not sort together."""
+        """Returns a key's values with numbers converted to the view's types: ints and floats sort separately."""
         values = self._values(key)
-        for at, (kind, value) in enumerate(zip(self.types, values, strict=False)):
+        for index, (kind, value) in enumerate(zip(self.types, values, strict=False)):
             if type(value) is not kind and kind in (int, float) and type(value) in (int, float):
                 with contextlib.suppress(OverflowError, ValueError):
-                    values[at] = kind(value)
-                if type(values[at]) is not kind or values[at] != value:
+                    values[index] = kind(value)
+                if type(values[index]) is not kind or values[index] != value:
                     raise UsageError(f"invalid key: {key!r}: use a value of type {kind.__name__} for {value!r}")
         return values
 
     def _values(self, key: Any) -> list[Any]:
+        """Flattens a key into a list, converting str to bytes and aware datetimes to naive UTC."""
         if isinstance(key, tuple):
-            return [value for one in key for value in self._values(one)]
+            return [value for item in key for value in self._values(item)]
         if type(key) is datetime.datetime and key.utcoffset() is not None:
             return [key.astimezone(datetime.UTC).replace(tzinfo=None)]
         return [key.encode("utf-8", "surrogatepass") if type(key) is str else key]
 
 
 class RowKeys:
-    """The values of some columns; see :class:`Keys`. A key of one column need not be a tuple."""
+    """The :class:`Keys` of rows: a tuple of the key columns' values, or a bare value for a single column."""
 
     def __init__(self, form: Form) -> None:
         self._names = form.key
@@ -165,30 +170,31 @@ class RowKeys:
         return self.bound(key)[: -1 if is_open else None]
 
     def _values(self, key: Any) -> list[Any]:
+        """Returns a key's values as a list, converted to the types of the key columns."""
         values = list(key) if type(key) is tuple else [key]
         if len(values) > len(self._names):
             names = ", ".join(self._names) or "none"
             raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
-        for at, value in enumerate(values):
-            if value is not None and (type(value) is not self._classes[at] or type(value) is Decimal):
-                values[at] = self._converted(at, value)
+        for index, value in enumerate(values):
+            if value is not None and (type(value) is not self._classes[index] or type(value) is Decimal):
+                values[index] = self._converted(index, value)
         return values
 
-    def _converted(self, at: int, value: Any) -> Any:
-        """Returns a value as the rows have it in a column."""
-        kind = self._types[at]
+    def _converted(self, index: int, value: Any) -> Any:
+        """Converts a value to the type of key column ``index``, or raises UsageError."""
+        kind = self._types[index]
         try:
             if kind == "float" and type(value) is int:
                 return float(value)
             if kind in DECIMALS and type(value) in (int, Decimal):
-                made = Decimal(value).quantize(_EXACT.scaleb(1, -DECIMALS.index(kind)), context=_EXACT)
-                if made == value:
-                    return _EXACT.plus(made)  # which has no -0
+                quantized = Decimal(value).quantize(_EXACT.scaleb(1, -DECIMALS.index(kind)), context=_EXACT)
+                if quantized == value:
+                    return _EXACT.plus(quantized)  # turns -0 into 0
         except (OverflowError, InvalidOperation):
             pass
         if kind == "json":
             return value
-        raise UsageError(f"invalid key: {value!r}: use a value of type {kind} for {self._names[at]}")
+        raise UsageError(f"invalid key: {value!r}: use a value of type {kind} for {self._names[index]}")
 
 
 def _encoded(values: list[Any], key: Any) -> bytes:
@@ -199,5 +205,5 @@ def _encoded(values: list[Any], key: Any) -> bytes:
 
 
 def _ended(values: list[Any], key: Any) -> bytes:
-    """Returns the bytes of some columns, with which the bytes of more columns begin."""
+    """Encodes key values so that the result is a prefix of the encoding of any longer key."""
     return _encoded([*values, None], key)[:-1]

@@ -1,6 +1,6 @@
-"""For each form of a view: how the records of one key in several files become one, and what that says.
+"""Merges one key's records from several files and decodes the result, for each kind of view.
 
-Records are those of ``csrc/shuffle/mr_record.h``. Files are always given with the newest first.
+The record format is defined in ``csrc/shuffle/mr_record.h``. Files are always passed newest first.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ if TYPE_CHECKING:
 MISSING: Any = object()
 """The value of a key that a view does not have."""
 VALUE = "value"
-"""What the second half of a pair is called where a column is wanted."""
+"""The column name that stands for the value of a pair."""
 
 
 class Kind(Protocol):
-    """Reads the records of a form. Any thread may use it."""
+    """Decodes the records of one kind of view. Thread-safe."""
 
     def find(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
         """Returns the value of a key, or :data:`MISSING`."""
@@ -46,16 +46,19 @@ class Kind(Protocol):
         """Returns the element of a key, or :data:`MISSING`."""
 
     def scores(self, records: bytes, by: str, floor: Any) -> Iterable[tuple[bytes, Any]]:
-        """Returns keys of merged records with their values of a column: at least those above a floor, if any."""
+        """Returns (key, value of column ``by``) for merged records. Values up to ``floor`` may be omitted."""
 
 
 def kind_of(form: Form) -> Kind:
-    """Returns what reads the records of a form."""
+    """Returns the record decoder for a view's schema."""
     return _Counts(form) if form.kind == "counts" else _Groups(form) if form.kind == "groups" else _Newest(form)
 
 
 def merge(form: Form, runs: Iterable[Iterable[Buffer]], room: int = 1 << 20) -> Iterator[Buffer]:
-    """Yields pieces with one record for each key, given pieces of sorted records. Each is valid until the next one."""
+    """Merges sorted runs, the newest first, into blocks of about ``room`` bytes with one record per key.
+
+    Each block is valid until the next is requested.
+    """
     if form.kind == "counts":
         yield from Merge(runs, "records", room=room)
     elif form.kind == "groups":
@@ -68,10 +71,10 @@ def merge(form: Form, runs: Iterable[Iterable[Buffer]], room: int = 1 << 20) -> 
 
 
 def ranking_column(form: Form, by: str | None) -> str:
-    """Returns the column by which the top of a view is chosen; without a name, the only one beside the key.
+    """Returns the column by which to rank a view's rows: ``by``, or else the only non-key column.
 
     Raises:
-        UsageError: there is no such column, or it has no order.
+        UsageError: there is no such column, or its values cannot be ordered.
     """
     names = [name for name, kind in form.columns if kind != "json"] if form.columns else [VALUE]
     others = [name for name in names if name not in (*form.key, "window_end")]
@@ -80,29 +83,29 @@ def ranking_column(form: Form, by: str | None) -> str:
     if by is None or by not in names:
         remedy = f"set by= to one of {', '.join(others or names)}"
         if by is None:
-            raise UsageError(f"top of rows with several value columns: {remedy}")
-        raise UsageError(f"top by {by!r}{did_you_mean(by, names, remedy)}")
+            raise UsageError(f"top needs a column to rank by, because the rows have several value columns: {remedy}")
+        raise UsageError(f"cannot compute the top by {by!r}{did_you_mean(by, names, remedy)}")
     return by
 
 
 def _states(form: Form) -> States:
-    """Returns the states of a form anew, because each has memory that a merge writes to."""
-    return States([(kind, of, 0, 0, limit) for kind, of, limit in form.states])
+    """Returns a new ``States`` for a schema. It cannot be shared, because a merge writes to its memory."""
+    return States([(kind, value_type, 0, 0, limit) for kind, value_type, limit in form.states])
 
 
 class _Counts:
-    """Words and their numbers."""
+    """Decodes word counts, summed over all files."""
 
     def __init__(self, form: Form) -> None:
         self._least = form.least
 
     def find(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
-        found = find_sum(files, key)
-        return MISSING if found is None or found < self._least else found
+        count = find_sum(files, key)
+        return MISSING if count is None or count < self._least else count
 
     def element(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
-        found = self.find(files, key)
-        return found if found is MISSING else (key, found)
+        count = self.find(files, key)
+        return count if count is MISSING else (key, count)
 
     def elements(self, records: bytes) -> Iterable[tuple[bytes, Any]]:
         return [(pair[0], pair) for pair in decode(records) if pair[1] >= self._least]
@@ -113,15 +116,15 @@ class _Counts:
 
 
 class _Groups:
-    """States of aggregates, which native code merges and finishes as it does in a reduce task."""
+    """Decodes aggregate states, which native code merges and finalizes as in a reduce task."""
 
     def __init__(self, form: Form) -> None:
         self._form = form
         self._names = tuple([name for name, _ in form.columns])
-        self._lock = threading.Lock()  # of the readers, whose memory each call writes to
+        self._lock = threading.Lock()  # guards the readers, whose buffers each call overwrites
         self._readers: dict[tuple[str, ...], GroupReader] = {}
         reader = self._reader(self._names)
-        self._plain = None if reader.is_gathered else reader  # each call of which stands alone
+        self._plain = None if reader.is_gathered else reader  # a reader that keeps no state between calls
 
     def find(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
         states = find_bytes(files, key, False)
@@ -129,7 +132,7 @@ class _Groups:
             return MISSING
         record = encode_bytes([(key, states)])
         names = self._names
-        if (reader := self._plain) is not None:  # the same as below, with fewer calls
+        if (reader := self._plain) is not None:  # a fast path equivalent to _rows(), with fewer calls
             with self._lock:
                 try:
                     return next(reader.read(record)).dicts(names)[0]
@@ -151,18 +154,20 @@ class _Groups:
     def _rows(self, records: bytes) -> list[Any]:
         return self._read(records, self._names, lambda columns: columns.dicts(self._names))
 
-    def _read(self, records: bytes, names: tuple[str, ...], take: Callable[[Columns], list[Any]]) -> list[Any]:
-        found: list[Any] = []
+    def _read(self, records: bytes, names: tuple[str, ...], convert: Callable[[Columns], list[Any]]) -> list[Any]:
+        """Finalizes the columns ``names`` of merged records, and concatenates ``convert(batch)`` for all batches."""
+        results: list[Any] = []
         with self._lock:
-            reader = self._readers.pop(names, None) or self._reader(names)  # after an error it may be inside a group
+            # Cache the reader again only on success: after an error it may be in the middle of a group.
+            reader = self._readers.pop(names, None) or self._reader(names)
             try:
                 for columns in itertools.chain(reader.read(records), reader.finish() if reader.is_gathered else ()):
-                    found += take(columns)
+                    results += convert(columns)
             except OverflowError as error:
                 name = names[error.args[0]] if isinstance(error.args[0], int) else error.args[0]
                 raise MrcoreError(f"view value out of range: {name}: read its column as floats") from error
             self._readers[names] = reader
-        return found
+        return results
 
     def _reader(self, names: tuple[str, ...]) -> GroupReader:
         form = self._form
@@ -172,7 +177,7 @@ class _Groups:
 
 
 class _Newest:
-    """Rows or pairs as lists of values. A record without a value says that its key has gone."""
+    """Decodes rows or pairs, of which the newest per key wins. A record with an empty value marks a deletion."""
 
     def __init__(self, form: Form) -> None:
         self._is_pair = form.kind == "pairs"
@@ -180,8 +185,8 @@ class _Newest:
         self._make: Callable[[list[Any]], Any] = tuple if self._is_pair else functools.partial(_row, self._names)
 
     def find(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
-        found = self.element(files, key)
-        return found[1] if self._is_pair and found is not MISSING else found
+        element = self.element(files, key)
+        return element[1] if self._is_pair and element is not MISSING else element
 
     def element(self, files: tuple[KeyIndex, ...], key: bytes) -> Any:
         value = find_bytes(files, key, True)
@@ -191,8 +196,8 @@ class _Newest:
         return ((key, self._make(self._values(value))) for key, value in decode_bytes(records) if value)
 
     def scores(self, records: bytes, by: str, floor: Any) -> Iterable[tuple[bytes, Any]]:
-        at = self._names.index(by)
-        return [(key, self._values(value)[at]) for key, value in decode_bytes(records) if value]
+        index = self._names.index(by)
+        return [(key, self._values(value)[index]) for key, value in decode_bytes(records) if value]
 
     def _values(self, data: bytes) -> list[Any]:
         values = unpack(data)

@@ -1,6 +1,6 @@
-"""Answers from one set of files: the batch part of one version, and the live part up to one epoch.
+"""Answers queries from a snapshot of a view: one version's batch part, and the live part up to one epoch.
 
-The files never change, so neither do the answers, whatever the stream and batch jobs do meanwhile.
+The files are immutable, so the answers do not change, whatever the stream and batch jobs do in the meantime.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
 
 SCAN_MAX = 100_000
 TOP_MAX = 1000
-"""Most rows of an answer."""
+"""The maximum number of rows that a scan or a top query returns."""
 RANKED = 2 * TOP_MAX
-"""How many of the best keys of a batch part are remembered."""
+"""The number of a batch part's top keys that are cached."""
 LIVE_SHARE = 16
-"""To look a key up takes about so many times longer than to pass it in a merge."""
+"""Looking up a key takes about this many times longer than scanning it in a merge."""
 _BEGINNING = datetime.datetime(1970, 1, 1)
 
 
@@ -39,11 +39,11 @@ class AsOf(NamedTuple):
     """How current the answers of a :class:`ServedView` are.
 
     Attributes:
-        version: of the view; each ``write_view()`` makes a new one.
-        cut: the batch part has the input up to the end of this epoch; None: the view has no batch part or no stream.
-        epoch: the answers have the input up to the end of this epoch; None: the view has no stream.
-        watermark: windows up to this time had closed by then; None: none had, or the rows have no time. The stream was
-            drained if it is ``datetime.max``.
+        version: the view's version; each ``write_view()`` creates a new one.
+        cut: the last epoch that the batch part covers; None if the view has no batch part or no stream.
+        epoch: the last epoch that the answers include; None if the view has no stream.
+        watermark: windows up to this time had closed by that epoch. It is None if none had or the rows have no event
+            time, and ``datetime.max`` if the stream was drained.
     """
 
     version: int
@@ -53,10 +53,10 @@ class AsOf(NamedTuple):
 
 
 class Version:
-    """What all moments of one version share.
+    """The data shared by all snapshots (:class:`Moment`) of one version of a view.
 
     Attributes:
-        rankings: by a column, the best keys of the batch part, once somebody has asked for them.
+        rankings: a cache of the batch part's top keys, by ranking column.
     """
 
     def __init__(self, current: Current, batch: KeyFile | None) -> None:
@@ -68,25 +68,25 @@ class Version:
 
 
 class Moment:
-    """A view as it was at one moment. Any thread may ask.
+    """An immutable snapshot of a view. Any thread may query it.
 
-    After ``count()``, a key is a word as bytes or str, and its value is a number. Of rows, a key is the value of the
-    column of ``group_by``, or a tuple for several columns, with the start of the window first; its value is the row.
+    After ``count()``, a key is a word as bytes or str, and its value is a number. For rows, a key is the value of the
+    ``group_by`` column, or a tuple for several columns with the window's start first, and its value is the row.
 
     Attributes:
-        as_of: which moment it is.
+        as_of: the version and epoch of the snapshot.
 
     Raises:
-        UsageError: a key has another form than those of the view.
-        CorruptionError: a file is damaged where the answer is.
+        UsageError: a key does not match the view's key columns.
+        CorruptionError: the part of a file that holds the answer is corrupt.
     """
 
-    __iter__ = None  # else Python would ask for the keys 0, 1, 2 and so on
+    __iter__ = None  # otherwise Python would iterate by looking up the keys 0, 1, 2 and so on
 
     def __init__(self, version: Version, live: Live | None, parts: Sequence[KeyFile]) -> None:
-        # the newest first
         self.version = version
         self.live = live
+        # The live files, the newest first
         self.parts = tuple(parts)
         self._files = self.parts if version.batch is None else (*self.parts, version.batch)
         self._indexes = tuple([file.index for file in self._files])
@@ -107,76 +107,76 @@ class Moment:
         """Returns the value of a key.
 
         Raises:
-            KeyError: it has none.
+            KeyError: the key is not in the view.
         """
-        found = self._find(self._indexes, self._whole(key))
-        if found is MISSING:
+        value = self._find(self._indexes, self._whole(key))
+        if value is MISSING:
             raise KeyError(key)
-        return found
+        return value
 
     def get(self, key: Any, default: Any = None) -> Any:
         """Returns the value of a key, or ``default`` if it has none."""
-        found = self._find(self._indexes, self._whole(key))
-        return default if found is MISSING else found
+        value = self._find(self._indexes, self._whole(key))
+        return default if value is MISSING else value
 
     def __contains__(self, key: Any) -> bool:
         return self._find(self._indexes, self._whole(key)) is not MISSING
 
     def scan(self, start: Any = None, stop: Any = None, limit: int = 1000) -> list[Any]:
-        """Returns elements in the order of their keys, as :meth:`mrcore.Dataset.collect` does.
+        """Returns elements in key order, in the form of :meth:`mrcore.Dataset.collect`.
 
         Args:
-            start: the first key; of a key of several columns, its first ones are enough. None: that of the first row.
-            stop: the key before which to end. None: go to the end.
-            limit: most elements to return; :meth:`elements` has no limit.
+            start: the first key, or the leading columns of a composite key. None starts at the first row.
+            stop: the exclusive upper bound. None scans to the end.
+            limit: the maximum number of elements; :meth:`elements` has no limit.
         """
         return list(itertools.islice(self.elements(start, stop), checked("limit", limit, SCAN_MAX)))
 
     def elements(self, start: Any = None, stop: Any = None) -> Iterator[Any]:
-        """Yields the elements of :meth:`scan`, however many they are."""
+        """Yields the same elements as :meth:`scan`, without a limit."""
         bound = self.version.keys.bound
         between = self.between(b"" if start is None else bound(start), None if stop is None else bound(stop))
         return (element for _, element in between)
 
     def prefix(self, beginning: Any, limit: int = 1000) -> list[Any]:
-        """Returns the elements whose keys begin so, in their order.
+        """Returns the elements whose keys start with a prefix, in key order.
 
         Args:
-            beginning: of a word; or the first columns of a key, of which the last one may go on if it is text. So
-                ``("DE", "")`` finds all cities of ``"DE"``, and ``"DE"`` also finds those of ``"DEU"``.
-            limit: most elements to return.
+            beginning: the start of a word, or the leading columns of a key. A final text value is itself a prefix:
+                ``("DE", "")`` finds all cities of ``"DE"``, while ``"DE"`` also finds those of ``"DEU"``.
+            limit: the maximum number of elements.
         """
         start = self.version.keys.prefix(beginning)
-        found = itertools.islice(self.between(start, behind(start)), checked("limit", limit, SCAN_MAX))
-        return [element for _, element in found]
+        matches = itertools.islice(self.between(start, behind(start)), checked("limit", limit, SCAN_MAX))
+        return [element for _, element in matches]
 
     def top(self, count: int, by: str | None = None, *, prefix: Any = None) -> list[Any]:
-        """Returns the elements with the largest values, largest first, and equal ones in the order of their keys.
+        """Returns the elements with the largest values, largest first, with ties in key order.
 
-        The first call for a version and a column reads the whole batch part; later ones mostly read the live part
-        alone. With a prefix, each call reads the keys that begin so. Nulls and NaN are left out.
+        The first call for a version and a column reads the whole batch part; later calls usually read only the live
+        part. With a prefix, each call reads all keys with that prefix. Nulls and NaN are left out.
 
         Args:
-            count: how many, up to 1,000.
-            by: the column of rows that decides; it may be left out if there is one beside the key.
-            prefix: as of :meth:`prefix`; None: all keys count.
+            count: the number of elements, up to 1,000.
+            by: the column to rank by. It may be omitted if there is only one non-key column.
+            prefix: restricts the keys, as in :meth:`prefix`; None ranks all keys.
         """
         start = b"" if prefix is None else self.version.keys.prefix(prefix)
         return self.top_between(checked("top", count, TOP_MAX), by, start, behind(start))
 
-    # ---- by the bytes of keys -----------------------------------------------------------------------
+    # ---- queries by encoded key ---------------------------------------------------------------------
 
     def element_of(self, key: bytes) -> Any:
         """Returns the element of a key, or :data:`mrcore.views.kinds.MISSING`."""
         return self.version.kind.element(self._indexes, key)
 
     def between(self, start: bytes, stop: bytes | None) -> Iterator[tuple[bytes, Any]]:
-        """Yields keys and elements from one key on, up to another one without it."""
+        """Yields (encoded key, element) for the encoded keys in ``[start, stop)``."""
         for records in self._merged(self._files, start, stop, 4 << 10):
             yield from self.version.kind.elements(records)
 
     def top_between(self, count: int, by: str | None, start: bytes, stop: bytes | None) -> list[Any]:
-        """Returns the top of these keys."""
+        """Returns the top ``count`` elements among the encoded keys in ``[start, stop)``."""
         by = ranking_column(self._form, by)
         try:
             if start or stop is not None:
@@ -189,10 +189,10 @@ class Moment:
         return [self.element_of(key) for key, _ in best[:count]]
 
     def _top_by_ranking(self, by: str, count: int) -> Scored | None:
-        """Returns the top without a pass over the batch part; None: that is not certain, or takes longer.
+        """Returns the top keys from the cached batch ranking and the live part; None if that is inexact or slower.
 
-        A key that the live part does not have keeps its value of the batch part. So if it is not among the best keys
-        there, it comes behind the last of these, and cannot be in a top that ends no later.
+        A key that is absent from the live part keeps its batch value. If it is not in the cached ranking, it ranks
+        after the last cached key. The result is therefore exact if its own last key ranks no lower than that.
         """
         batch = self.version.batch
         rankings = self.version.rankings
@@ -214,34 +214,39 @@ class Moment:
         return [key for key, _ in (decode if self._form.kind == "counts" else decode_bytes)(records)]
 
     def _score(self, key: bytes, by: str) -> Any:
+        """Returns the value by which a key is ranked, or None if the key is absent."""
         found = self._find(self._indexes, key)
         return None if found is MISSING else found[by] if self._form.columns else found
 
     def _best(
         self, files: Sequence[KeyFile], by: str, count: int, start: bytes = b"", stop: bytes | None = None
     ) -> Scored:
-        """Returns the best keys of files by one pass. Keys ascend, so a later one must beat the last that is kept."""
+        """Returns the top ``count`` (key, value) pairs of the files, in one scan.
+
+        Keys ascend and ties go to the smaller key, so a later key must strictly exceed the lowest value kept.
+        """
         best: Scored = []
         floor = None
         for records in self._merged(files, start, stop, 64 << 10):
             scores = self.version.kind.scores(records, by, floor)
-            best += scores if floor is None else [one for one in scores if one[1] is not None and one[1] > floor]
+            best += scores if floor is None else [pair for pair in scores if pair[1] is not None and pair[1] > floor]
             if len(best) >= 2 * count:
                 best = _first(count, best)
                 floor = best[-1][1] if len(best) == count else None
         return _first(count, best)
 
-    def _merged(self, files: Sequence[KeyFile], start: bytes, stop: bytes | None, room: int) -> Iterator[bytes]:
+    def _merged(self, files: Sequence[KeyFile], start: bytes, stop: bytes | None, block_bytes: int) -> Iterator[bytes]:
+        """Returns blocks of the files' merged records with keys in ``[start, stop)``."""
         if len(files) == 1:
             return filter(None, files[0].scan(start, stop))
-        return map(bytes, merge(self._form, [file.scan(start, stop) for file in files], room))
+        return map(bytes, merge(self._form, [file.scan(start, stop) for file in files], block_bytes))
 
 
 def checked(name: str, count: int, most: int) -> int:
-    """Returns a number of rows that somebody wants.
+    """Validates and returns the row count given for the argument ``name``.
 
     Raises:
-        UsageError: it is none, or too large.
+        UsageError: it is not an int from 1 to ``most``.
     """
     if type(count) is not int or not 1 <= count <= most:
         raise UsageError(f"{name}={count!r}: use a number from 1 to {most:,}")
@@ -249,12 +254,13 @@ def checked(name: str, count: int, most: int) -> int:
 
 
 def _first(count: int, scored: Iterable[tuple[bytes, Any]]) -> Scored:
-    """Returns the keys with the largest values, without null and NaN. Those of equal values stay in their order."""
-    known = [one for one in scored if one[1] is not None and one[1] == one[1]]
-    return sorted(known, key=operator.itemgetter(1), reverse=True)[:count]
+    """Returns the ``count`` pairs with the largest values, skipping null and NaN. Ties keep their order."""
+    comparable = [pair for pair in scored if pair[1] is not None and pair[1] == pair[1]]
+    return sorted(comparable, key=operator.itemgetter(1), reverse=True)[:count]
 
 
 def _time_of(time: int) -> datetime.datetime | None:
+    """Converts a watermark to a datetime: ``datetime.max`` above the valid range, and None below it."""
     try:
         return _BEGINNING + datetime.timedelta(microseconds=time)
     except OverflowError:

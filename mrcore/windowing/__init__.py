@@ -1,7 +1,14 @@
-"""Event time: which window an event is in, whether it is late, and when a window's rows are due.
+"""Event-time logic: which window an event is in, whether it is late, and when a window fires.
 
-Nothing here reads a clock, a file or a value. Read in this order: ``times``, ``windows`` (what users write),
-``lattice`` and ``calendar_days`` (where fixed windows lie), ``watermarks`` (how far time has come), ``panes`` and
-``sessions`` (what is due when it moves on), ``seen_ids`` (which events have come before).
-``docs/internals/design/streams.md`` gives the reasons.
+Nothing here reads a clock, a file or a value: :mod:`mrcore.streaming` and the batch engine apply these rules to data.
+Read the modules in this order:
+
+- ``times``: event times and durations.
+- ``windows``: the definitions that users write.
+- ``lattice``, ``calendar_days``: the bounds of fixed windows.
+- ``watermarks``: the progress of event time.
+- ``panes``, ``sessions``: which windows fire when the watermark advances.
+- ``seen_ids``: deduplication.
+
+``docs/internals/design/streams.md`` explains the design.
 """

@@ -49,20 +49,20 @@ IDLE, FINISHED = map(TABLE.state, ("idle", "finished"))
 
 
 class PartitionClock:
-    """The watermark of one partition, event by event.
+    """Computes the watermark of one partition, event by event.
 
     Args:
-        disorder: microseconds by which an event may be behind the greatest time before it, and be on time. None: by any
-            time, so nothing is late.
-        future: an event that is further ahead of all before it, in microseconds, moves time only if the next one is not
-            as far behind it, or if none comes. So a single wrong clock does not make late what follows, and a quiet
-            night does no harm. The same holds for the first event. None: each event moves time.
-        floor: the watermark of all when the partition appeared or came back; its own is never less.
-        horizon: an event with a later time is *future-dated*. It does not move time, however many follow it.
-        later: pairs of a number and a time: behind so many future-dated events, that time is the horizon.
+        disorder: the out-of-orderness bound in microseconds. None means unbounded, so that no event is late.
+        future: the largest jump ahead, in microseconds, that needs no confirmation. A larger jump, or the first event,
+            advances time only if the next event trails it by at most this much, or if no event follows. A single wrong
+            timestamp thus does not make later events late, and a quiet night does no harm. With None, every event
+            advances time.
+        floor: the stream's watermark when the partition appeared or resumed, a lower bound for its own.
+        horizon: an event after this time is *future-dated*. It never advances time, however many follow it.
+        later: (count, time) pairs: after that many future-dated events, the horizon becomes that time.
 
     Attributes:
-        greatest: the greatest time so far, to which events have moved time; None before the first.
+        greatest: the greatest accepted event time so far; None before the first.
     """
 
     def __init__(
@@ -74,7 +74,7 @@ class PartitionClock:
         later: Iterable[tuple[int, int]] = (),
     ) -> None:
         self.greatest: int | None = None
-        self._ahead: int | None = None  # the time of the last event, if the next one decides about it
+        self._ahead: int | None = None  # the time of the last event, if it is an unconfirmed jump
         self._disorder = disorder
         self._future = future
         self._floor = floor
@@ -93,11 +93,11 @@ class PartitionClock:
 
     @property
     def state(self) -> tuple[int, ...]:
-        """All that changes, in seven numbers.
+        """The clock's mutable state, as seven numbers.
 
-        Three say how far time has come: the greatest time, that of the last event if the next one decides about it,
-        and the floor; each is ``TIME_MIN`` if there is none. Then follow the horizon, the number of events, and the
-        number and the least time of the future-dated ones. To set the first three alone means no horizon.
+        The first three are the greatest time, the time of an unconfirmed jump, and the floor, each ``TIME_MIN`` if
+        unset. Then come the horizon, the number of events, and the count and earliest time of the future-dated events.
+        Setting only the first three removes the horizon.
         """
         greatest, ahead = [TIME_MIN if time is None else time for time in (self.greatest, self._ahead)]
         return greatest, ahead, self._floor, self._horizon, self._events, self._future_events, self._future_least
@@ -109,7 +109,7 @@ class PartitionClock:
         self._horizon, self._events, self._future_events, self._future_least = times[3:] or (TIME_MAX, 0, 0, TIME_MAX)
 
     def take(self, time: int) -> None:
-        """Moves time on, if the event is ahead."""
+        """Advances the clock to an event's time, unless the event is older, future-dated or an unconfirmed jump."""
         self._events += 1
         if time > self._horizon:
             self._future_events = self._future_events + 1
@@ -127,28 +127,28 @@ class PartitionClock:
             self.greatest = time
 
     def believe_last(self) -> None:
-        """Lets the last event move time, although it is far ahead: no other one will decide about it."""
+        """Accepts the last event's unconfirmed jump in time, because no further event will confirm it."""
         if self._ahead is not None:
             self.greatest = self._ahead
             self._ahead = None
 
     def raise_floor(self, floor: int) -> None:
-        """Says that the partition comes back while the watermark of all is here."""
+        """Raises the watermark's lower bound to ``floor``, the stream's watermark when the partition resumes."""
         self._floor = max(self._floor, floor)
 
 
 class Watermarks:
-    """The watermark of all partitions together, which never falls.
+    """Combines the watermarks of all partitions into the stream's watermark, which never decreases.
 
-    It is the least of those that are active, and does not move while one is waiting for its first event. If all that
-    are left are idle, time goes on with the clock, so that the last windows of a quiet stream close.
+    It is the minimum over the active partitions, and does not advance while a partition awaits its first event. If all
+    remaining partitions are idle, it follows the wall clock, so that the last windows of a quiet stream close.
 
     Args:
-        is_open: more partitions may be found even if all have finished, so that is not the end of time.
+        is_open: whether new partitions may appear after all have finished, so that time does not end then.
 
     Attributes:
-        combined: the watermark of all; :data:`mrcore.windowing.times.TIME_MAX` when all are finished.
-        slowest: the first partition by name whose own watermark this is; empty: none that is active.
+        combined: the stream's watermark; :data:`mrcore.windowing.times.TIME_MAX` once all partitions have finished.
+        slowest: the first active partition by name whose watermark equals ``combined``; empty if there is none.
     """
 
     def __init__(self, *, is_open: bool = False) -> None:
@@ -167,7 +167,7 @@ class Watermarks:
 
     @property
     def is_awake(self) -> bool:
-        """Whether a partition is neither idle nor finished."""
+        """Whether any partition is neither idle nor finished."""
         return any(state not in (IDLE, FINISHED) for state in self._states.values())
 
     def state(self, partition: str) -> str:
@@ -175,23 +175,23 @@ class Watermarks:
         return TABLE.states[self._states[partition]]
 
     def find(self, partition: str) -> int:
-        """Adds a partition, and returns its floor."""
+        """Adds a new partition, and returns the stream's watermark as the lower bound for its own."""
         if partition in self._states:
             raise ValueError(f"partition {partition!r} was found before")
         self.put(partition, "waiting", TIME_MIN)
         return self.combined
 
     def resume(self, combined: int) -> None:
-        """Goes on where the watermark of all was in an earlier run: from there on with the clock, if all are idle."""
+        """Resumes from an earlier run's watermark. If all partitions are idle, time advances from there."""
         self.combined = max(self.combined, combined)
         self._latest = max(self._latest, combined)
 
     def put(self, partition: str, state: str, watermark: int, filtered: int = TIME_MIN) -> None:
-        """Adds a partition that is in a state already, or sets one to that state.
+        """Sets a partition's state and watermark, adding the partition if it is new.
 
         Args:
-            filtered: the watermark of events that a filter has dropped. Up to it, the partition holds the others up no
-                more. It does not move time beyond the watermarks of the events that were kept.
+            filtered: the watermark of the events that a filter dropped. The partition does not hold others back before
+                this time, but it never advances the stream beyond the watermarks of the events that were kept.
         """
         self._states[partition] = TABLE.state(state)
         self._times[partition] = max(watermark, filtered)
@@ -202,51 +202,52 @@ class Watermarks:
         del self._states[partition], self._times[partition]
 
     def advance(self, partition: str, watermark: int) -> None:
-        """Takes the watermark of a partition whose events came.
+        """Updates a partition's watermark after new events, and recomputes the stream's watermark.
 
-        An idle one comes back at the watermark of all: raise the floor of its clock before it takes these events.
+        An idle partition resumes at the stream's watermark: raise its clock's floor before passing it these events.
         """
         self.change(partition, "advanced", watermark)
         self.combine()
 
     def rest(self, partition: str, silence: int) -> None:
-        """Says that a partition is at its end, and for how many microseconds by the clock no event has come."""
+        """Marks a fully read partition as idle, after ``silence`` microseconds of wall-clock time without events."""
         self.change(partition, "rested")
         self.combine(silence)
 
     def finish(self, partition: str) -> None:
-        """Says that a partition has no more events."""
+        """Marks a partition as finished, and recomputes the stream's watermark."""
         self.change(partition, "ended")
         self.combine()
 
     def change(self, partition: str, event: str, watermark: int = TIME_MIN) -> None:
-        """Takes an event of a partition, by its name in :data:`TABLE`; :meth:`combine` is to follow."""
+        """Applies a state transition of :data:`TABLE` to a partition. Call :meth:`combine` afterwards."""
         floor = self.combined if self._states[partition] == IDLE and event == "advanced" else TIME_MIN
         self._states[partition] = self._machine.step(self._states[partition], TABLE.event(event))
         self._times[partition] = max(self._times[partition], watermark, floor)
         self._latest = max(self._latest, self._times[partition])
 
     def combine(self, silence: int = 0) -> None:
-        """Moves the watermark of all on.
+        """Recomputes the stream's watermark from its partitions.
 
         Args:
-            silence: for how many microseconds by the clock no event has come in any partition.
+            silence: the microseconds of wall-clock time without an event in any partition.
         """
-        found, slowest = self._least(silence)
-        self.slowest = slowest if found >= self.combined else ""
-        self.combined = max(self.combined, found)
+        candidate, slowest = self._least(silence)
+        self.slowest = slowest if candidate >= self.combined else ""
+        self.combined = max(self.combined, candidate)
 
     def ahead(self, silence: int = 0) -> int:
-        """Returns where :meth:`combine` would move the watermark of all. It answers quickly while it would not."""
+        """Returns the watermark that :meth:`combine` would set, in constant time while ``slowest`` holds it back."""
         slowest = self.slowest
         if slowest and self._times[slowest] <= self.combined and self._states[slowest] not in (IDLE, FINISHED):
             return self.combined
         return max(self.combined, self._least(silence)[0])
 
     def _least(self, silence: int) -> tuple[int, str]:
-        awake = [(self._times[name], name) for name, state in self._states.items() if state not in (IDLE, FINISHED)]
-        if awake:
-            least = min(awake)
+        """Returns the watermark that the partitions allow, and the name of the partition that limits it, or ""."""
+        active = [(self._times[name], name) for name, state in self._states.items() if state not in (IDLE, FINISHED)]
+        if active:
+            least = min(active)
             return least if least[0] <= self._latest else (self._latest, "")
         if not self._is_open and all(state == FINISHED for state in self._states.values()):
             return TIME_MAX, ""

@@ -1,8 +1,8 @@
-"""The windows that users name: of a fixed size, overlapping ones, and sessions.
+"""The window definitions that users write: tumbling, sliding and session windows.
 
-A window has the events whose times are in [start, end). These objects say what is wanted and compute nothing:
-:mod:`mrcore.windowing.lattice` and :mod:`mrcore.windowing.calendar_days` find the windows of an event's time, and
-:mod:`mrcore.windowing.sessions` those that grow.
+A window contains the events with times in [start, end). These objects only describe windows.
+:mod:`mrcore.windowing.lattice` and :mod:`mrcore.windowing.calendar_days` assign events to fixed windows, and
+:mod:`mrcore.windowing.sessions` to sessions.
 """
 
 from __future__ import annotations
@@ -100,11 +100,11 @@ class Sliding:
     def __init__(self, size: str | Timedelta, every: str | Timedelta, offset: str | Timedelta = "0s") -> None:
         _set(self, size=_length(size, "size"), every=_length(every, "every"))
         _set(self, offset=_offset(offset, self.every))
-        whole = period_of(self.size)
-        step = period_of(self.every)
-        if bool(whole.months) != bool(step.months):
+        size_period = period_of(self.size)
+        slide_period = period_of(self.every)
+        if bool(size_period.months) != bool(slide_period.months):
             raise UsageError(f"{self}: months have no fixed length: write both in months, or both in days, as in '30d'")
-        if step.months > whole.months or step.length > whole.length:
+        if slide_period.months > size_period.months or slide_period.length > size_period.length:
             raise UsageError(f"{self}: events between windows would be dropped: set every= to at most the size")
 
     def __repr__(self) -> str:
@@ -152,24 +152,28 @@ def _show(duration: int | Period) -> str:
     return repr(show_period(period_of(duration)))
 
 
-def _length(given: str | Timedelta, name: str) -> int | Period:
-    period = parse_period(given, name)
+def _length(duration: str | Timedelta, name: str) -> int | Period:
+    """Parses a window size or slide: a period if it is in weeks or months, and otherwise microseconds."""
+    period = parse_period(duration, name)
     if not period.months:
-        size = parse_duration(given, name, least=1)
+        size = parse_duration(duration, name, least=1)
         return period if period.are_weeks else size
     if period.months < 0 or period.length:
-        raise UsageError(f"{name}={given!r}: it must be more than 0, and have no other units beside months or years")
+        raise UsageError(
+            f"{name}={duration!r}: it must be more than 0, and cannot mix months or years with other units"
+        )
     return period
 
 
-def _offset(given: str | Timedelta, every: int | Period) -> int | Period:
-    period = parse_period(given, "offset")
+def _offset(offset: str | Timedelta, every: int | Period) -> int | Period:
+    """Parses a window offset: a period if it has months, and otherwise microseconds."""
+    period = parse_period(offset, "offset")
     if period.months and not period_of(every).months:
-        raise UsageError(f"offset={given!r}: only windows of months move by months: write days, such as '30d'")
+        raise UsageError(f"offset={offset!r}: only windows of months move by months: write days, such as '30d'")
     return period.with_whole_days() if period.months else period.length
 
 
 def _set(windows: Tumbling | Sliding | Sessions, **values: int | Period | str | None) -> None:
-    """Sets the fields of an object that nobody changes later."""
+    """Sets fields of a frozen dataclass during its construction."""
     for name, value in values.items():
         object.__setattr__(windows, name, value)
