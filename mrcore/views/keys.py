@@ -50,7 +50,9 @@ class Keys(Protocol):
 
 def keys_of(form: Form) -> Keys:
     """Returns the key encoder for a view's schema."""
-    return WordKeys() if form.kind == "counts" else PairKeys() if form.kind == "pairs" else RowKeys(form)
+    if form.kind == "counts":
+        return WordKeys()
+    return PairKeys() if form.kind == "pairs" else RowKeys(form)
 
 
 def behind(prefix: bytes) -> bytes | None:
@@ -95,8 +97,15 @@ class PairKeys:
                 offset += 1
                 continue
             text = _TEXT.match(key, offset)
-            types.append(bytes if text else float if key[offset] == _FLOAT else int)
-            offset = text.end() if text else offset + 1 + (8 if key[offset] == _FLOAT else abs(key[offset] - _ZERO))
+            if text:
+                types.append(bytes)
+                offset = text.end()
+            elif key[offset] == _FLOAT:
+                types.append(float)
+                offset += 1 + 8
+            else:  # an int, whose tag encodes its length
+                types.append(int)
+                offset += 1 + abs(key[offset] - _ZERO)
         self.types = (*types, *self.types[len(types) :])
 
     def whole(self, key: Any) -> bytes:

@@ -51,7 +51,9 @@ class Kind(Protocol):
 
 def kind_of(form: Form) -> Kind:
     """Returns the record decoder for a view's schema."""
-    return _Counts(form) if form.kind == "counts" else _Groups(form) if form.kind == "groups" else _Newest(form)
+    if form.kind == "counts":
+        return _Counts(form)
+    return _Groups(form) if form.kind == "groups" else _Newest(form)
 
 
 def merge(form: Form, runs: Iterable[Iterable[Buffer]], room: int = 1 << 20) -> Iterator[Buffer]:

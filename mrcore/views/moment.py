@@ -215,8 +215,10 @@ class Moment:
 
     def _score(self, key: bytes, by: str) -> Any:
         """Returns the value by which a key is ranked, or None if the key is absent."""
-        found = self._find(self._indexes, key)
-        return None if found is MISSING else found[by] if self._form.columns else found
+        value = self._find(self._indexes, key)
+        if value is MISSING:
+            return None
+        return value[by] if self._form.columns else value
 
     def _best(
         self, files: Sequence[KeyFile], by: str, count: int, start: bytes = b"", stop: bytes | None = None
