@@ -72,7 +72,7 @@ class StreamSources:
 
     def clear(self) -> bool:
         """Consumes the sources' pending notifications, and returns whether there may be new partitions."""
-        return any([enumerator.clear() for enumerator in self._enumerators.values()])  # noqa: C419 - all must be cleared
+        return any([source.clear() for source in self._enumerators.values()])  # noqa: C419 - all must be cleared
 
     def check(self) -> None:
         """Raises the error of any source that has failed."""
@@ -111,7 +111,7 @@ class StreamSources:
         return self._enumerators[number].take(worker, note)
 
     def wants_snapshot(self) -> bool:
-        return any([enumerator.wants_snapshot() for enumerator in self._enumerators.values()])  # noqa: C419 - each call resets a flag
+        return any([source.wants_snapshot() for source in self._enumerators.values()])  # noqa: C419 - all must reset
 
     def finish(self) -> None:
         for enumerator in self._enumerators.values():
