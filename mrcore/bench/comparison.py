@@ -9,7 +9,8 @@ from mrcore.bench.conclusions import partner_of
 from mrcore.bench.fingerprint import Fingerprint, Kind, fingerprint_of
 from mrcore.bench.report import Comparison, Report, Result, Run, Setting
 
-_VERDICTS = ("same", "reordered", "unknown", "differs")  # the last one that any round has is reported
+# Ordered best to worst; the worst verdict of any round is reported.
+_VERDICTS = ("same", "reordered", "unknown", "differs")
 
 
 class Outputs:
@@ -19,40 +20,44 @@ class Outputs:
         self._fingerprints: dict[tuple[Setting, str], Fingerprint] = {}
 
     def add(self, setting: Setting, run: Run, files: Sequence[Path]) -> None:
-        """Reads the output of a run, unless an earlier round has written the same bytes."""
+        """Fingerprints the output of a run, unless an earlier round wrote the same bytes."""
         if (setting, run.digest) not in self._fingerprints:
             self._fingerprints[setting, run.digest] = fingerprint_of(files)
 
     def compare(self, report: Report) -> None:
-        """Gives each peer its comparison and its counts, and warns of those that are not known to agree."""
+        """Compares each peer's output with mrcore's, and stores the verdict and record counts in the report.
+
+        Adds a warning for each peer whose output differs or could not be compared.
+        """
         for result in report.results:
             if not result.setting.peer:
                 continue
             comparison = self._compare_rounds(partner_of(report, result), result)
             result.comparison = comparison
-            # A peer without any output has a warning of its own.
+            # A peer that wrote no output gets a separate warning.
             if comparison.verdict in ("differs", "unknown") and all(run.output_bytes for run in result.runs):
                 report.warnings.append(f"the output of the peer {result.setting}: {comparison}")
 
-    def _compare_rounds(self, own: Result, peer: Result) -> Comparison:
+    def _compare_rounds(self, mrcore_result: Result, peer_result: Result) -> Comparison:
+        """Returns the worst comparison of all rounds, and sets the peer's ``records_out`` where it is known."""
         comparisons = []
-        for own_run, peer_run in zip(own.runs, peer.runs, strict=True):
-            ours = self._fingerprints[own.setting, own_run.digest]
-            theirs = self._fingerprints[peer.setting, peer_run.digest]
-            comparison = compare_outputs(ours, theirs, is_sorted=own.setting.job.partition(" ")[0] == "sort")
+        for mrcore_run, peer_run in zip(mrcore_result.runs, peer_result.runs, strict=True):
+            ours = self._fingerprints[mrcore_result.setting, mrcore_run.digest]
+            theirs = self._fingerprints[peer_result.setting, peer_run.digest]
+            comparison = compare_outputs(ours, theirs, is_sorted=mrcore_result.setting.job.partition(" ")[0] == "sort")
             if comparison.verdict in ("same", "reordered"):
-                peer_run.records_out = own_run.records_out
-            elif own_run.records_out is None:
+                peer_run.records_out = mrcore_run.records_out
+            elif mrcore_run.records_out is None:
                 comparison = Comparison("unknown", "mrcore's job writes no records")
-            elif theirs.kind is Kind.JSON_LINES or (_are_text(ours, theirs) and ours.lines == own_run.records_out):
-                # Otherwise a line may be a header, or a part of a record.
+            elif theirs.kind is Kind.JSON_LINES or (_are_text(ours, theirs) and ours.lines == mrcore_run.records_out):
+                # Here each line is one record. In other outputs, a line may be a header or part of a record.
                 peer_run.records_out = theirs.lines
             comparisons.append(comparison)
         return max(comparisons, key=lambda comparison: _VERDICTS.index(comparison.verdict))
 
 
 def compare_outputs(ours: Fingerprint, theirs: Fingerprint, *, is_sorted: bool) -> Comparison:
-    """Returns how a peer's output relates to mrcore's. With ``is_sorted``, the order is a part of the answer."""
+    """Returns how a peer's output relates to mrcore's. With ``is_sorted``, the line order must match too."""
     if ours.digest == theirs.digest and Kind.UNREADABLE not in (ours.kind, theirs.kind):
         return Comparison("same", "")
     if _are_text(ours, theirs):
@@ -68,7 +73,7 @@ def compare_outputs(ours: Fingerprint, theirs: Fingerprint, *, is_sorted: bool) 
 
 
 def _are_text(ours: Fingerprint, theirs: Fingerprint) -> bool:
-    """Whether both are the same kind of text. An empty output is of any kind."""
+    """Returns whether both outputs are the same kind of text. An empty output matches any kind."""
     return ours.has_lines and theirs.has_lines and (ours.kind is theirs.kind or not ours.lines or not theirs.lines)
 
 

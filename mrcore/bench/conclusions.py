@@ -1,4 +1,4 @@
-"""What follows from the runs of a benchmark: medians, ratios, warnings and failures."""
+"""Derives medians, ratios, warnings and failures from the runs of a benchmark."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ _METRICS = (
     "seconds", "cpu_s", "memory_bytes", "tmp_bytes", "mb_per_s", "uncompressed_mb_per_s", "documents_per_s",
     "records_out",
 )  # fmt: skip
-_BUSY_SHARE = 0.15  # of the cores' time; an idle machine's kernel needs some to write the output
+# Warn if other work uses more than this share of the cores' time. Even on an idle machine, the kernel needs some time
+# to write the output.
+_BUSY_SHARE = 0.15
 
 
 def conclude(report: Report, baseline: Report | None) -> None:
-    """Completes a report whose runs have ended."""
+    """Adds summaries, warnings and failures to a report after its last run."""
     for result in report.results:
         if result.setting.peer:
             _compare_peer(report, result)
@@ -21,9 +23,9 @@ def conclude(report: Report, baseline: Report | None) -> None:
             if None not in (values := [getattr(run, name) for run in result.runs]):
                 result.summary[name] = Spread.of(values)
     runs = [run for result in report.results for run in result.runs]
-    others = sum(run.other_cpu_s for run in runs) / sum(run.seconds for run in runs)
-    if others > _BUSY_SHARE * report.machine.cores:
-        busy = f"other work used {others:.1f} of {report.machine.cores} cores"
+    other_cores = sum(run.other_cpu_s for run in runs) / sum(run.seconds for run in runs)
+    if other_cores > _BUSY_SHARE * report.machine.cores:
+        busy = f"other work used {other_cores:.1f} of {report.machine.cores} cores"
         report.warnings.append(f"the machine was busy: {busy}: compare CPU time, or repeat when it is idle")
     _compare_digests(report)
     if baseline is not None:
@@ -31,46 +33,58 @@ def conclude(report: Report, baseline: Report | None) -> None:
 
 
 def partner_of(report: Report, theirs: Result) -> Result:
-    """Returns mrcore's result on a peer's input, with the largest budget and as many workers, or the most."""
+    """Returns the mrcore result that a peer's result is compared with.
+
+    It has the same input and cache state, the largest memory budget, and the peer's worker count (or the highest count,
+    if the peer's command takes none).
+    """
     peer = theirs.setting
     *_, ours = [
-        one
-        for one in _own(report)
-        if peer.workers in (None, one.setting.workers)
-        and (one.setting.fraction, one.setting.cache) == (peer.fraction, peer.cache)
+        result
+        for result in _own(report)
+        if peer.workers in (None, result.setting.workers)
+        and (result.setting.fraction, result.setting.cache) == (peer.fraction, peer.cache)
     ]
     return ours
 
 
-def _compare_peer(report: Report, theirs: Result) -> None:
-    pairs = list(zip(theirs.runs, partner_of(report, theirs).runs, strict=True))
-    theirs.summary["ratio"] = Spread.of(run.seconds / own.seconds for run, own in pairs)
-    theirs.summary["cpu_ratio"] = Spread.of(run.cpu_s / own.cpu_s for run, own in pairs)
-    for run, own in pairs:
-        run.documents = own.documents
-        run.documents_per_s = own.documents and own.documents / run.seconds
-    if any(own.output_bytes and not run.output_bytes for run, own in pairs):
-        report.warnings.append(f"a peer wrote no output: {theirs.setting}: check its command")
+def _compare_peer(report: Report, peer_result: Result) -> None:
+    """Adds the peer's time ratios and document counts to its result, and warns if it wrote no output."""
+    pairs = list(zip(peer_result.runs, partner_of(report, peer_result).runs, strict=True))
+    peer_result.summary["ratio"] = Spread.of(run.seconds / mrcore_run.seconds for run, mrcore_run in pairs)
+    peer_result.summary["cpu_ratio"] = Spread.of(run.cpu_s / mrcore_run.cpu_s for run, mrcore_run in pairs)
+    for run, mrcore_run in pairs:
+        run.documents = mrcore_run.documents
+        run.documents_per_s = mrcore_run.documents and mrcore_run.documents / run.seconds
+    if any(mrcore_run.output_bytes and not run.output_bytes for run, mrcore_run in pairs):
+        report.warnings.append(f"a peer wrote no output: {peer_result.setting}: check its command")
 
 
 def _compare_digests(report: Report) -> None:
-    first: dict[tuple[str, float], Result] = {}
+    """Adds a failure for each result whose output differs from the first run of the same job on the same input."""
+    first_results: dict[tuple[str, float], Result] = {}
     for result in _own(report):
-        model = first.setdefault((result.setting.job, result.setting.fraction), result)
-        if others := {run.digest for run in result.runs} - {model.runs[0].digest}:
+        reference = first_results.setdefault((result.setting.job, result.setting.fraction), result)
+        if other_digests := {run.digest for run in result.runs} - {reference.runs[0].digest}:
             report.failures.append(
-                f"outputs differ: {result.setting} gave {min(others)}, but the first run ({model.setting.flags()}) "
-                f"gave {model.runs[0].digest}: check that the job is deterministic"
+                f"outputs differ: {result.setting} gave {min(other_digests)}, but the first run "
+                f"({reference.setting.flags()}) gave {reference.runs[0].digest}: check that the job is deterministic"
             )
 
 
 def check_baseline(report: Report, baseline: Report, path: str) -> None:
-    """Raises UsageError if the runs to come could not be compared with the baseline, and warns if only in part."""
+    """Checks that the planned runs can be compared with the baseline.
+
+    Adds a warning for each setting that the baseline lacks, and if it comes from another machine.
+
+    Raises:
+        UsageError: the baseline used a different corpus, or has none of the settings.
+    """
     if baseline.corpus.digest != report.corpus.digest:
         digests = f"its digest is {shown(baseline.corpus.digest)}, not {report.corpus.digest}"
-        raise UsageError(f"the baseline is of another corpus: {shown(path)}: {digests}: use the same input")
-    known = {one.setting for one in baseline.results if one.runs}
-    missing = [one.setting for one in _own(report) if one.setting not in known]
+        raise UsageError(f"the baseline was measured on another corpus: {shown(path)}: {digests}: use the same input")
+    baseline_settings = {result.setting for result in baseline.results if result.runs}
+    missing = [result.setting for result in _own(report) if result.setting not in baseline_settings]
     if len(missing) == len(_own(report)):
         raise UsageError(f"the baseline lacks {missing[0]}: {shown(path)}: use the same job and options")
     report.warnings += [f"not in the baseline: {setting}" for setting in missing]
@@ -79,9 +93,10 @@ def check_baseline(report: Report, baseline: Report, path: str) -> None:
 
 
 def _compare_baseline(report: Report, baseline: Report) -> None:
-    earlier = {one.setting: one.runs for one in baseline.results}
+    """Adds baseline ratios to each result, and a failure if all its runs are slower than every baseline run."""
+    baseline_runs = {result.setting: result.runs for result in baseline.results}
     for result in _own(report):
-        if runs := earlier.get(result.setting):
+        if runs := baseline_runs.get(result.setting):
             before = Spread.of(run.seconds for run in runs)
             result.summary["baseline_s"] = before
             now = result.summary["seconds"]
@@ -94,7 +109,7 @@ def _compare_baseline(report: Report, baseline: Report) -> None:
 
 
 def _unpaired_ratio(before: Spread, now: Spread) -> Spread:
-    """Runs of different benchmarks make no pairs, so the range is that of any run against any other."""
+    """Returns ``before / now``, with a range over all pairings of runs, since separate benchmarks are unpaired."""
     return Spread(before.median / now.median, before.min / now.max, before.max / now.min)
 
 

@@ -26,7 +26,7 @@ _LINE_FORMATS = ("", "csv", "jsonl")
 
 @dataclass(frozen=True, slots=True)
 class Content:
-    """What some files hold when they are concatenated."""
+    """The total size, line count and digest of a sequence of files."""
 
     size: int
     lines: int
@@ -34,24 +34,24 @@ class Content:
 
 
 def content_of(files: Iterable[Path]) -> Content:
-    """Reads the files once."""
+    """Returns the total size, line count and digest of the files, reading each once."""
     digest = xxhash.xxh3_64()
     size = 0
     lines = 0
     for path in files:
-        is_open = False
+        has_unterminated_line = False
         with reading(bytes(path)), path.open("rb", buffering=0) as file:
             while block := file.read(BLOCK_BYTES):
                 digest.update(block)
                 size = size + len(block)
                 lines = lines + block.count(b"\n")
-                is_open = not block.endswith(b"\n")
-        lines += is_open
+                has_unterminated_line = not block.endswith(b"\n")
+        lines += has_unterminated_line
     return Content(size, lines, digest.hexdigest())
 
 
 class Corpus:
-    """Local files, found as the job's reader finds them.
+    """The local input files of a benchmark, discovered in the same way as the job's reader does.
 
     Args:
         has_roles: the paths are different inputs, like the sides of a join, so a fraction is taken of each.
@@ -67,30 +67,31 @@ class Corpus:
         self._has_lines = has_lines
         self.paths = [os.fsdecode(path) for path in paths]
         self._found = {path: self._find(path) for path in self.paths}
-        named = [one for path in self.paths for one in self._found[path]]
-        self.inputs = named if has_roles else list({one.path: one for one in named}.values())
-        self.files = [_path_of(one) for one in self.inputs]
+        all_inputs = [source for path in self.paths for source in self._found[path]]
+        self.inputs = all_inputs if has_roles else list({source.path: source for source in all_inputs}.values())
+        self.files = [_path_of(source) for source in self.inputs]
 
     def _find(self, path: str) -> list[Input]:
+        """Returns the files that a path matches. Raises UsageError if they are remote or readable only once."""
         refuse_url(path, "the input of a benchmark")
         if path != "-" and host_and_place(os.fsencode(path)) is None:
-            found = find_inputs(like(self._model, [path]), look=True)
-            if not any(one.is_stream for one in found):
-                return found
+            inputs = find_inputs(like(self._model, [path]), look=True)
+            if not any(source.is_stream for source in inputs):
+                return inputs
         name = "standard input" if path == "-" else shown(path)
         raise UsageError(f"a benchmark reads local files several times, so it cannot read {name}: name a file")
 
     def expanded_paths(self) -> list[str]:
-        """Returns absolute paths for another program, with the matching files in the place of a pattern."""
+        """Returns absolute paths for a peer's command, with each glob pattern replaced by its matches."""
         groups = [[Path(path)] if os.path.exists(path) else [*map(_path_of, self._found[path])] for path in self.paths]
         return [str(path.absolute()) for group in groups for path in group]
 
     def is_table(self) -> bool:
-        """Whether most bytes are in files whose names say that they hold rows."""
+        """Returns whether most bytes are in files with the suffix of a tabular format."""
         return 2 * _size_of(filter(_format_of, self.inputs)) > _size_of(self.inputs)
 
     def uncompressed_bytes(self) -> int | None:
-        """Returns the size after decompression; None for damaged files, and for formats that compress by column."""
+        """Returns the size after decompression, or None for corrupt files and formats that compress by column."""
         if any(source.content in TABLES or _format_of(source) not in _LINE_FORMATS for source in self.inputs):
             return None
         size = _size_of(source for source in self.inputs if not source.packing)
@@ -98,42 +99,48 @@ class Corpus:
             for source in self.inputs:
                 if source.packing:
                     size += sum(map(len, uncompressed_blocks(_path_of(source))))
-        except MrcoreError:  # the job reports it, or skips what is damaged
+        except MrcoreError:  # the job will report or skip the corrupt data
             return None
         return size
 
     def is_plain(self, source: Input) -> bool:
-        """Whether a file consists of uncompressed lines. A ``.json`` file may be one document."""
+        """Returns whether a file consists of uncompressed lines. ``.json`` is excluded: it may be one document."""
         is_text = not source.packing and not source.content and _format_of(source) in _LINE_FORMATS
         return self._has_lines and is_text and not source.path.endswith(b".json") and not _is_warc(source)
 
     def fraction(self, share: float, folder: Path) -> Corpus:
-        """Copies the beginning of the corpus into a folder. Only plain files are cut; others are taken whole or not."""
+        """Copies the first ``share`` of the corpus's bytes into a directory, and returns the copy.
+
+        Only plain files are truncated. Any other file is copied whole or skipped.
+        """
         paths = []
-        wanted = int(share * _size_of(self.inputs))
-        copied = 0
+        wanted_bytes = int(share * _size_of(self.inputs))
+        copied_bytes = 0
         for index, path in enumerate(self.paths):
-            found = self._found[path]
-            place = folder / str(index)
+            inputs = self._found[path]
+            target_dir = folder / str(index)
             if self._has_roles:
-                wanted = int(share * _size_of(found))
-                copied = 0
-            fixed = path if os.path.exists(path) else os.path.dirname(re.split(r"[*?[]", path)[0])
-            names = [os.path.abspath(_path_of(one)) for one in found]
-            root = Path(os.path.commonpath([os.path.abspath(fixed), *names]))
-            for source, name in zip(found, names, strict=True):
+                wanted_bytes = int(share * _size_of(inputs))
+                copied_bytes = 0
+            literal_prefix = path if os.path.exists(path) else os.path.dirname(re.split(r"[*?[]", path)[0])
+            names = [os.path.abspath(_path_of(source)) for source in inputs]
+            root = Path(os.path.commonpath([os.path.abspath(literal_prefix), *names]))
+            for source, name in zip(inputs, names, strict=True):
                 size = source.size or 0
                 is_plain = self.is_plain(source)
-                if not copied or wanted - copied > (0 if is_plain else size / 2):
-                    target = place / root.name / Path(name).relative_to(root)
-                    copied += _copy(source, target, max(1, wanted - copied) if is_plain else size)
-            if place.exists():
-                paths.append(str(place / root.name))
+                if not copied_bytes or wanted_bytes - copied_bytes > (0 if is_plain else size / 2):
+                    target = target_dir / root.name / Path(name).relative_to(root)
+                    copied_bytes += _copy(source, target, max(1, wanted_bytes - copied_bytes) if is_plain else size)
+            if target_dir.exists():
+                paths.append(str(target_dir / root.name))
         return Corpus(like(self._model, paths), has_lines=self._has_lines)
 
 
 def _copy(source: Input, target: Path, size: int) -> int:
-    """Copies so many bytes and the rest of their last record, which in CSV may span lines. Returns the bytes copied."""
+    """Copies ``size`` bytes plus the rest of the last record, and returns the number of bytes copied.
+
+    A CSV record may span lines, so copying continues until the quotes are balanced.
+    """
     is_csv = _format_of(source) == "csv"
     quotes = 0
     block = b""
@@ -149,7 +156,7 @@ def _copy(source: Input, target: Path, size: int) -> int:
 
 
 def _is_warc(source: Input) -> bool:
-    """WARC and WET files look like text, but their records span lines."""
+    """Returns whether this is a WARC or WET file. These look like text, but their records span lines."""
     with reading(source.path), open(source.path, "rb") as file:
         return re.match(rb"(?:\xef\xbb\xbf)?\s*WARC/\d", file.read(128)) is not None
 
@@ -159,9 +166,10 @@ def _path_of(source: Input) -> Path:
 
 
 def _size_of(inputs: Iterable[Input]) -> int:
-    return sum(one.size or 0 for one in inputs)
+    return sum(source.size or 0 for source in inputs)
 
 
 def _format_of(source: Input) -> str:
+    """Returns the format that the file's suffix indicates, ignoring a compression suffix, or "" if unknown."""
     name = os.path.splitext(source.path)[0] if source.packing else source.path
     return SUFFIXES.get(os.path.splitext(name)[1].lower(), "")

@@ -1,7 +1,7 @@
-"""Reduces the output of a run to a few numbers, from which :mod:`mrcore.bench.comparison` tells whether two agree.
+"""Reduces the output of a run to a few numbers, which :mod:`mrcore.bench.comparison` uses to compare outputs.
 
-Names of files, their number and their compression do not enter a fingerprint. Its memory is bounded by the longest
-line that is held, and so does not grow with the output.
+A fingerprint does not depend on the names, number or compression of the files. Memory use is bounded by the longest
+buffered line, so it does not grow with the output.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _TABLE_SUFFIXES = {".csv", ".tsv"}
 
 
 class Kind(StrEnum):
-    """What an output holds, in the words of a message."""
+    """The content type of an output. The values appear in messages."""
 
     TEXT = "text"
     JSON_LINES = "JSON lines"
@@ -38,14 +38,14 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Fingerprint:
-    """Of the uncompressed files of an output. The members about lines mean something only if it ``has_lines``."""
+    """A summary of an output's uncompressed content. The line fields are valid only if ``has_lines``."""
 
     kind: Kind
     size: int = 0
-    digest: str = ""  # of the bytes
+    digest: str = ""  # hash of the raw bytes
     lines: int = 0
-    ordered_digest: str = ""  # of the lines, with JSON objects in a canonical form
-    unordered_digest: int = 0  # the sum of their hashes; with XOR, equal lines would cancel
+    ordered_digest: str = ""  # hash of the lines in order, with JSON objects in canonical form
+    unordered_digest: int = 0  # sum of the line hashes; with XOR, equal lines would cancel
 
     @property
     def has_lines(self) -> bool:
@@ -54,9 +54,9 @@ class Fingerprint:
 
 
 def fingerprint_of(files: Sequence[Path]) -> Fingerprint:
-    """Reads the files of an output once. Hidden ones are left out, such as Hadoop's checksums."""
+    """Returns the fingerprint of an output, read in one pass. Skips hidden files, such as Hadoop's checksums."""
     visible = [path for path in files if not path.name.startswith(".")]
-    # Trainers have different indexes and maps beside the same ids.
+    # Training frameworks write different index and map files for the same token ids, so compare only the ids.
     token_files = [path for path in visible if path.suffix in _TOKEN_SUFFIXES]
     builder = _Builder(Kind.TOKEN_IDS if token_files else None)
     try:
@@ -81,7 +81,7 @@ class _Builder:
         self._header: bytes | None = None
 
     def add_file(self, path: Path) -> None:
-        # Each part of a table repeats the header, which one file has only once.
+        # Each part file of a table repeats the header. Count it once, as in a single-file output.
         is_header = not _TABLE_SUFFIXES.isdisjoint(path.suffixes)
         for line in _lines_in(self._text_blocks(path)):
             self._is_json &= line.startswith(b"{")
@@ -96,6 +96,7 @@ class _Builder:
             self._unordered_digest += int.from_bytes(line_hash)
 
     def _text_blocks(self, path: Path) -> Iterator[bytes]:
+        """Hashes all blocks of a file, and yields them until a NUL byte shows that the output is binary."""
         for block in uncompressed_blocks(path):
             self._size += len(block)
             self._digest.update(block)
@@ -119,7 +120,7 @@ def _binary_kind_of(block: bytes) -> Kind:
 
 
 def _lines_in(blocks: Iterable[bytes]) -> Iterator[bytes]:
-    """Yields lines without their ends. One that is too long is shortened to a text that stands for it."""
+    """Yields lines without newlines. A line over ``LINE_BYTES_MAX`` is replaced by its first byte and digest."""
     unfinished = _LongLine()
     for block in blocks:
         first, *others = block.split(b"\n")
@@ -147,14 +148,14 @@ class _LongLine:
             self._start += piece
 
     def text(self) -> bytes:
-        """Returns the line; or its first byte and its digest, with a NUL that no line of text has."""
+        """Returns the line or, if it is too long, its first byte, a NUL (which text never has) and its digest."""
         if len(self._start) <= LINE_BYTES_MAX:
             return bytes(self._start)
         return bytes(self._start[:1]) + b"\0" + self._digest.digest()
 
 
 def _canonical(line: bytes) -> bytes:
-    """Returns a JSON object with sorted keys and one way of spacing and escaping, and any other line as it is."""
+    """Normalizes the key order, spacing and escapes of a JSON object. Returns any other line unchanged."""
     if line.startswith(b"{"):
         with contextlib.suppress(msgspec.DecodeError, UnicodeError, RecursionError):
             return msgspec.json.encode(msgspec.json.decode(line), order="sorted")

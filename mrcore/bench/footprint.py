@@ -1,4 +1,4 @@
-"""Samples the memory of a process tree, and the disk space of its folders.
+"""Samples the memory of a process tree, and the disk space of its directories.
 
 Memory is RssAnon plus RssShmem. Mapped files belong to the page cache and do not count, and a shared page counts in
 each process that has touched it. A file that was removed while it was open cannot be seen.
@@ -18,7 +18,7 @@ _INTERVAL_S = 0.005
 
 
 def memory_below(pid: int) -> tuple[int, int]:
-    """Returns the bytes of memory of all descendants of a process, and how many of them have any."""
+    """Returns the total memory of a process's descendants in bytes, and how many of them use any memory."""
     sizes = []
     waiting = resources.children(pid)
     while waiting:
@@ -30,7 +30,7 @@ def memory_below(pid: int) -> tuple[int, int]:
 
 
 def folder_bytes(folder: str) -> int:
-    """Returns the allocated bytes of all files below a folder that is being written to."""
+    """Returns the allocated bytes of all files under a directory, which may change during the scan."""
     total = 0
     with suppress(OSError), os.scandir(folder) as entries:
         for entry in entries:
@@ -42,10 +42,12 @@ def folder_bytes(folder: str) -> int:
 
 @contextmanager
 def peak_of(sample: Callable[[], tuple[int, ...]], share: float) -> Iterator[list[int]]:
-    """Samples in a thread during a block, and at its end. Yields a list that then holds the largest sample.
+    """Calls ``sample`` periodically in a thread during a ``with`` block, and once at its end.
+
+    Yields a list that holds the largest sample after the block.
 
     Args:
-        share: of one core that the thread may use. With 0, there is only the last sample.
+        share: the fraction of one core that the thread may use. With 0, only the final sample is taken.
     """
     peak = list[int]()
     done = threading.Event()

@@ -52,7 +52,7 @@ def bench_function(
     baseline: str | os.PathLike[str] | None = None,
     overwrite: bool = False,
 ) -> dict[str, Any]:
-    """Times ``job(output_dir, workers, memory)``, and writes the reports into the folder ``path``.
+    """Times ``job(output_dir, workers, memory)``, and writes the reports into the directory ``path``.
 
     The job reads ``inputs``, and gets its budget in bytes, or None. The options are those of ``mrcore bench``.
 
@@ -67,7 +67,7 @@ def bench_function(
     with open(memfd_create("mrcore-bench"), "wb") as pickled:
         try:
             cloudpickle.dump(job, pickled)
-        except Exception as error:  # the user's classes decide which
+        except Exception as error:  # user classes can raise any exception while being pickled
             raise SerializationError(f"the job cannot be pickled: {error}: use 'mrcore bench -- run JOB.py'") from error
         pickled.flush()
 

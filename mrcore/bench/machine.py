@@ -11,11 +11,11 @@ class Machine:
     """Hardware, kernel and load."""
 
     cpu: str
-    cores: int  # that this process may use
+    cores: int  # cores available to this process
     memory_bytes: int
     memory_available_bytes: int
     kernel: str
-    load_average: float  # of the last minute, before anything was run
+    load_average: float  # 1-minute average, taken before the first run
 
     def __str__(self) -> str:
         gib = 1 << 30
@@ -26,7 +26,7 @@ class Machine:
 
 
 def describe() -> Machine:
-    """Returns this machine as it is now."""
+    """Returns the hardware and current load of this machine."""
     memory = dict(line.split(":", 1) for line in Path("/proc/meminfo").read_text().splitlines())
     return Machine(
         cpu=_cpu_name(),

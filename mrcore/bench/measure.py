@@ -18,23 +18,23 @@ from mrcore.storage.filesystem.files import reading
 
 T = TypeVar("T")
 BLOCK_BYTES = 1 << 20
-_TOUCHED_SHARE = 0.8  # of the available memory, at most
+_TOUCHED_SHARE = 0.8  # the largest share of available memory that prepare() touches
 _ERROR_BYTES = 600
 
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """What a command and all its descendants used."""
+    """The resource usage of a command and all its descendants."""
 
     status: int  # negative: the signal that killed it
     seconds: float
     cpu_s: float  # user and system
-    root_cpu_s: float  # of the command's first process alone
-    other_cpu_s: float  # of everything else on the same cores
+    root_cpu_s: float  # CPU time of the command's root process alone
+    other_cpu_s: float  # CPU time of all other work on the same cores
     rss_bytes: int  # the peak of the largest process, with mapped files
     memory_bytes: int  # the sampled peak of all processes together
-    processes: int  # at that peak
-    folder_bytes: int  # the sampled peak of the watched folders
+    processes: int  # process count at the memory peak
+    folder_bytes: int  # the sampled peak size of the watched directories
 
 
 def measure(
@@ -46,10 +46,12 @@ def measure(
     folders: Iterable[Path] = (),
     **popen: Any,
 ) -> Usage:
-    """Runs a command. None of its processes outlives the call, even if the caller is interrupted or killed.
+    """Runs a command and returns its resource usage.
+
+    None of its processes outlives the call, even if the caller is interrupted or killed.
 
     Args:
-        sampling: the share of one core for sampling memory, and as much for ``folders``.
+        sampling: the share of one core spent on sampling memory. Sampling ``folders`` gets an equal share.
         popen: the standard streams and the environment, as for ``subprocess.Popen``.
 
     Raises:
@@ -57,18 +59,18 @@ def measure(
     """
     reader, writer = os.pipe()
     request = {"pipe": writer, "cwd": cwd, "timeout_s": timeout_s, "sampling": sampling, "folders": list(folders)}
-    words = [sys.executable, "-P", "-m", "mrcore.bench.supervisor", json.dumps(request, default=str), *command]
+    argv = [sys.executable, "-P", "-m", "mrcore.bench.supervisor", json.dumps(request, default=str), *command]
     with open(reader, "rb") as pipe:
         with open(writer, "wb"):
-            supervisor = subprocess.Popen(words, pass_fds=[writer], start_new_session=True, **popen)
+            supervisor = subprocess.Popen(argv, pass_fds=[writer], start_new_session=True, **popen)
         try:
             answer = json.loads(pipe.read() or "null")
         finally:
             pipe.close()  # tells the supervisor to kill whatever still runs
             supervisor.wait()
     if not isinstance(answer, dict):
-        why = answer or f"its supervisor ended with status {supervisor.returncode}"
-        raise MrcoreError(f"cannot measure {shown(str(command[0]))}: {why}: check that the command runs by itself")
+        reason = answer or f"its supervisor ended with status {supervisor.returncode}"
+        raise MrcoreError(f"cannot measure {shown(str(command[0]))}: {reason}: check that the command runs by itself")
     return Usage(**answer)
 
 
@@ -89,19 +91,19 @@ def prepare(files: Iterable[Path], touch_bytes: int = 0, *, is_cold: bool = Fals
 
 
 def touchable(size: int) -> int:
-    """Returns how many of so many bytes :func:`prepare` touches."""
+    """Returns ``size``, capped at the number of bytes of memory that :func:`prepare` may touch."""
     return min(size, int(resources.available_memory() * _TOUCHED_SHARE))
 
 
 def files_in(path: Path) -> list[Path]:
-    """Returns a file, or the files below a folder, ordered by name."""
+    """Returns the files under a directory, sorted by name, or ``[path]`` if the path is a file."""
     return sorted(filter(Path.is_file, path.rglob("*") if path.is_dir() else [path]))
 
 
 def environment(tmp: Path) -> dict[str, str]:
     """Returns the environment of a run. Python may cache bytecode, as it does in an ordinary installation."""
-    kept = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
-    return kept | {"TMPDIR": str(tmp)}
+    inherited = {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
+    return inherited | {"TMPDIR": str(tmp)}
 
 
 def interleaved(items: Sequence[T], rounds: int) -> Iterator[T]:

@@ -16,19 +16,28 @@ from mrcore.bench.table import by_job, label_of, table_of
 
 _PATHS_SHOWN = 3
 _OUTSIDE = "start-up and exit"
-_AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {  # two titles; a result's place and tick
-    "workers": ("Speed by workers", "workers", lambda one: (one.setting.workers or 0, str(one.setting.workers))),
+# Axis -> (plot title, x-axis title, function from a result to its x position and tick label).
+_AXES: dict[str, tuple[str, str, Callable[[Result], tuple[float, str]]]] = {
+    "workers": (
+        "Speed by workers",
+        "workers",
+        lambda result: (result.setting.workers or 0, str(result.setting.workers)),
+    ),
     "memory": (
         "Time by memory budget",
         "budget (log scale)",
-        lambda one: (math.log2(one.setting.memory or 1), show_size(one.setting.memory or 1)),
+        lambda result: (math.log2(result.setting.memory or 1), show_size(result.setting.memory or 1)),
     ),
-    "fraction": ("Time by input size", "MB of input", lambda one: (one.input_bytes, number(one.input_bytes / 1e6))),
+    "fraction": (
+        "Time by input size",
+        "MB of input",
+        lambda result: (result.input_bytes, number(result.input_bytes / 1e6)),
+    ),
 }
 
 
 def page_of(report: Report) -> str:
-    """Returns the page."""
+    """Returns the HTML page for a report."""
     corpus = report.corpus
     repeat = report.options.repeat
     paths = ", ".join(corpus.paths[:_PATHS_SHOWN] + (["..."] if len(corpus.paths) > _PATHS_SHOWN else []))
@@ -56,30 +65,39 @@ def _program(result: Result) -> str:
 
 
 def _along(results: list[Result], *free: str) -> list[Result]:
-    """Returns the results whose other settings have the last value of their sweep: the largest, or the warm cache."""
-    *_, last = [one.setting for one in results if not one.setting.peer]
+    """Returns the results that vary only in the settings named in ``free``.
+
+    Every other setting is fixed at the last value of its sweep: the largest value, or the warm cache.
+    """
+    *_, last = [result.setting for result in results if not result.setting.peer]
     fixed = [name for name in (*_AXES, "cache") if name not in free]
-    return [one for one in results if all(getattr(one.setting, name) in (None, getattr(last, name)) for name in fixed)]
+    return [
+        result
+        for result in results
+        if all(getattr(result.setting, name) in (None, getattr(last, name)) for name in fixed)
+    ]
 
 
 def _sweeps(results: list[Result], colours: dict[str, str]) -> Iterator[str]:
-    for axis, (title, x_title, place) in _AXES.items():
-        chosen = [one for one in _along(results, axis) if getattr(one.setting, axis)]
-        if len(ticks := dict(map(place, chosen))) < 2:
+    """Yields a line plot for each setting that was swept over at least two values."""
+    for axis, (title, x_title, position_of) in _AXES.items():
+        axis_results = [result for result in _along(results, axis) if getattr(result.setting, axis)]
+        if len(ticks := dict(map(position_of, axis_results))) < 2:
             continue
         metric, y_title = ("mb_per_s", "MB/s") if axis == "workers" else ("seconds", "seconds")
         series: dict[str, list[tuple[float, Spread]]] = {}
-        for one in chosen:
-            series.setdefault(_program(one), []).append((place(one)[0], one.summary[metric]))
+        for result in axis_results:
+            series.setdefault(_program(result), []).append((position_of(result)[0], result.summary[metric]))
         if axis == "workers":
-            fewest, speed = series["mrcore"][0]
-            series["ideal scaling"] = [(count, Spread.of([speed.median * count / fewest])) for count in ticks]
-        others = replace(chosen[0].setting, **{axis: 1 if axis == "fraction" else None}).flags()
+            workers_min, speed = series["mrcore"][0]
+            series["ideal scaling"] = [(count, Spread.of([speed.median * count / workers_min])) for count in ticks]
+        fixed_flags = replace(axis_results[0].setting, **{axis: 1 if axis == "fraction" else None}).flags()
         plot = line_plot(series, colours, ticks, x_title, y_title)
-        yield _figure(title, f"with {others or 'the default budget'}", plot)
+        yield _figure(title, f"with {fixed_flags or 'the default budget'}", plot)
 
 
 def _peers(results: list[Result], colours: dict[str, str]) -> str:
+    """Returns bar charts of the wall time and CPU time of mrcore and its peers, or "" without peers."""
     if len(colours) < 2:
         return ""
     figures = []
@@ -91,13 +109,14 @@ def _peers(results: list[Result], colours: dict[str, str]) -> str:
 
 
 def _stages(results: list[Result]) -> str:
-    own = [one for one in _along(results, "workers", "memory", "cache") if not one.setting.peer]
-    colours = colours_of(name for one in own for run in one.runs for name in run.stages)
+    """Returns a stacked bar chart of mrcore's median time in each stage."""
+    mrcore_results = [result for result in _along(results, "workers", "memory", "cache") if not result.setting.peer]
+    colours = colours_of(name for result in mrcore_results for run in result.runs for name in run.stages)
     bars = []
-    for one in own:
-        segments = {name: statistics.median(run.stages.get(name, 0) for run in one.runs) for name in colours}
-        segments[_OUTSIDE] = max(0, one.summary["seconds"].median - sum(segments.values()))
-        bars.append((one.setting.flags(), segments, one.summary["seconds"]))
+    for result in mrcore_results:
+        segments = {name: statistics.median(run.stages.get(name, 0) for run in result.runs) for name in colours}
+        segments[_OUTSIDE] = max(0, result.summary["seconds"].median - sum(segments.values()))
+        bars.append((result.setting.flags(), segments, result.summary["seconds"]))
     return _figure("Time by stage", "wall time", bar_plot(bars, colours) + legend([*colours, _OUTSIDE], colours))
 
 

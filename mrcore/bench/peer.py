@@ -19,7 +19,8 @@ def placeholders(template: str) -> set[str]:
 def peer_command(name: str, template: str, inputs: Sequence[str], output: str, workers: int | None) -> list[str]:
     """Returns the command with its placeholders filled. The shell gets the paths as parameters.
 
-    Quoted text may be code in any language, such as SQL or a second shell's, so only harmless paths are put there.
+    Quoted text may be code in any language, such as SQL or a nested shell command, so a path is substituted inside
+    quotes only if it has no special characters.
 
     Raises:
         UsageError: a placeholder is misspelt, or one in quotes stands for a path with special characters.
@@ -28,16 +29,16 @@ def peer_command(name: str, template: str, inputs: Sequence[str], output: str, w
         if hint := did_you_mean(word, ("input", "output", "workers")):
             raise UsageError(f"unknown placeholder {{{word}}} in the command of {shown(name)}{hint}")
 
-    def fill(found: re.Match[str]) -> str:
-        if found[1] == "workers":
+    def fill(match: re.Match[str]) -> str:
+        if match[1] == "workers":
             return str(workers)
-        paths, parameter = (inputs, '"$@"') if found[1] == "input" else ([output], '"$mrcore_output"')
-        if not _ends_in_quotes(template[: found.start()]):
+        paths, parameter = (inputs, '"$@"') if match[1] == "input" else ([output], '"$mrcore_output"')
+        if not _ends_in_quotes(template[: match.start()]):
             return parameter
         for path in paths:
             if re.search(r"[^\w@%+=:,./-]", path):
-                what = f"{found[0]} is inside quotes, and {shown(path)} has special characters"
-                raise UsageError(f"peer {shown(name)}: {what}: move it out of the quotes, or use another path")
+                problem = f"{match[0]} is inside quotes, and {shown(path)} has special characters"
+                raise UsageError(f"peer {shown(name)}: {problem}: move it out of the quotes, or use another path")
         return " ".join(paths)
 
     return ["/bin/sh", "-c", f"mrcore_output=$1; shift; {re.sub(_PLACEHOLDER, fill, template)}", "sh", output, *inputs]

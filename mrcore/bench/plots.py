@@ -1,6 +1,6 @@
-"""Draws plots as inline SVG, and begins the pages that show them: those of benchmarks and of corpus jobs.
+"""Draws inline SVG plots, and builds the page header, for the reports of benchmarks and corpus jobs.
 
-Names are HTML beside the plots, so that they wrap at any length and width.
+Labels are HTML outside the SVG, so that they wrap at any length and page width.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ Points = Sequence[tuple[float, Spread]]
 
 
 def page_head(title: str, more_style: str = "") -> str:
-    """Returns a page up to its heading. Its policy lets it run no script and fetch nothing."""
+    """Returns the HTML of a page up to its heading. Its Content-Security-Policy forbids scripts and fetches."""
     return f"""\
 <!doctype html>
 <html lang="en">
@@ -64,7 +64,7 @@ def page_head(title: str, more_style: str = "") -> str:
 
 
 def definitions(facts: Mapping[str, str]) -> str:
-    """Returns a list of names with their texts."""
+    """Returns an HTML definition list of the names and their values."""
     items = [f"<dt>{name}</dt><dd>{escape(text)}</dd>" for name, text in facts.items()]
     return "\n".join(["<dl>", *items, "</dl>"])
 
@@ -93,11 +93,11 @@ def line_plot(
     for value in (index * step for index in range(steps + 1)):
         parts.append(f'<path class="grid" d="M{_LEFT} {y_of(value)}H{_RIGHT}"/>')
         parts.append(_text(_LEFT - 5, y_of(value) + 4, f"{value:g}", "end"))
-    free = 0.0  # where the previous label ends
+    label_end = 0.0  # where the previous label ends
     for value, label in sorted(ticks.items()):
-        if x_of(value) - (half := (len(label) + 1) * _CHARACTER_WIDTH / 2) >= free:
+        if x_of(value) - (half := (len(label) + 1) * _CHARACTER_WIDTH / 2) >= label_end:
             parts.append(_text(x_of(value), _BOTTOM + 18, label))
-            free = x_of(value) + half
+            label_end = x_of(value) + half
     for name, points in series.items():
         colour = colours.get(name, _GREY)
         dashes = "none" if name in colours else "5 4"
@@ -123,7 +123,7 @@ def bar_plot(bars: Sequence[tuple[str, Mapping[str, float], Spread]], colours: M
 def stacked_bars(
     bars: Sequence[tuple[str, Mapping[str, float], str]], colours: Mapping[str, str], show: Callable[[float], str]
 ) -> str:
-    """Plots bars, each with a label, the sizes of its segments, and a text for its total. ``show`` writes a size."""
+    """Plots stacked bars from (label, segment sizes, total text) tuples. ``show`` formats a size."""
     longest = max(sum(segments.values()) for _, segments, _ in bars) or 1
     parts = []
     for label, segments, total in bars:
@@ -141,7 +141,7 @@ def stacked_bars(
 
 
 def legend(names: Iterable[str], colours: Mapping[str, str]) -> str:
-    """Returns the names with their colours."""
+    """Returns an HTML legend with a colour swatch for each name."""
     keys = [f'<span><i style="background:{colours.get(name, _GREY)}"></i>{escape(name)}</span>' for name in names]
     return f'<div class="legend">{"".join(keys)}</div>'
 

@@ -41,7 +41,7 @@ class Setting(Struct, frozen=True):
         return ", ".join(filter(None, [self.peer or self.job, self.flags()]))
 
     def flags(self) -> str:
-        """Returns the point of the sweep, without defaults."""
+        """Returns the swept values as a short label, such as ``-j 4, cold``, omitting defaults."""
         parts = (
             self.workers and f"-j {self.workers}",
             self.memory and show_size(self.memory),
@@ -52,7 +52,7 @@ class Setting(Struct, frozen=True):
 
 
 class Run(Struct, omit_defaults=True):
-    """The measurements of one run. Those with a default may be unknown, and reports of 0.10.0 lack them."""
+    """The measurements of one run. Fields with a default may be unknown, and are absent in reports of 0.10.0."""
 
     seconds: float
     cpu_s: float
@@ -78,7 +78,7 @@ class Spread(Struct):
 
     @classmethod
     def of(cls, values: Iterable[float]) -> Spread:
-        """Returns that of one or more values."""
+        """Returns the median and range of one or more values."""
         ordered = sorted(values)
         return cls(statistics.median(ordered), ordered[0], ordered[-1])
 
@@ -136,7 +136,7 @@ class Report(Struct):
 
 
 def number(value: float) -> str:
-    """Returns a number with three significant digits, or all those before the point."""
+    """Formats a number with three significant digits, or as an integer from 100 upward."""
     return f"{value:,.0f}" if value >= 99.95 or not value else f"{value:#.3g}" if value >= 0.001 else "<0.001"
 
 

@@ -1,7 +1,7 @@
 """The program that runs one command for :func:`mrcore.bench.measure.measure`, and reports what its processes used.
 
-It is a child subreaper, so it accounts for processes that outlive their parents, and can kill them. That is a property
-of a whole process, which the caller's own program must not get.
+It is a child subreaper, so it accounts for processes that outlive their parents, and can kill them. That flag applies
+to a whole process and must not be set on the caller's, which is why this is a separate program.
 """
 
 from __future__ import annotations
@@ -25,7 +25,10 @@ _TICK_S = 1 / os.sysconf("SC_CLK_TCK")
 def supervise(
     command: list[str], pipe: int, cwd: str | None, timeout_s: float | None, sampling: float, folders: list[str]
 ) -> dict[str, float]:
-    """Returns the fields of a ``Usage``. Kills the command when the time is up, or the reader of ``pipe`` has gone."""
+    """Runs the command and returns the fields of a ``Usage``.
+
+    Kills the command after ``timeout_s``, or when the read end of ``pipe`` is closed.
+    """
 
     def guard() -> None:
         poller = select.poll()

@@ -42,17 +42,17 @@ def checked_options(
     repeat: int,
     touch: str = "0",
 ) -> Options:
-    """Returns the options with each sweep in ascending order; an empty one has its default. Raises UsageError."""
+    """Validates and returns the options, with each sweep sorted and defaults for empty ones. Raises UsageError."""
     budgets = sorted({parse_size(str(size)) for size in memory})
-    for name, wrong, remedy in (
-        ("workers", [one for one in workers if not isinstance(one, int) or one < 1], "whole numbers from 1"),
-        ("memory", [one for one in budgets if not one], "sizes such as 256MiB"),
-        ("fraction", [one for one in fraction if not 0 < one <= 1], "numbers above 0 and up to 1"),
-        ("cache", [one for one in cache if one not in ("warm", "cold")], "warm or cold"),
+    for name, invalid_values, remedy in (
+        ("workers", [count for count in workers if not isinstance(count, int) or count < 1], "whole numbers from 1"),
+        ("memory", [budget for budget in budgets if not budget], "sizes such as 256MiB"),
+        ("fraction", [share for share in fraction if not 0 < share <= 1], "numbers above 0 and up to 1"),
+        ("cache", [mode for mode in cache if mode not in ("warm", "cold")], "warm or cold"),
         ("repeat", [repeat] if not isinstance(repeat, int) or repeat < 1 else [], "a whole number from 1"),
     ):
-        if wrong:
-            raise UsageError(f"invalid {name}: {wrong[0]!r}: write {remedy}")
+        if invalid_values:
+            raise UsageError(f"invalid {name}: {invalid_values[0]!r}: write {remedy}")
     return Options(
         sorted({*workers}) or [resources.cores()],
         [*budgets] or [None],
@@ -76,12 +76,12 @@ def run_sweep(
     progress: Callable[[str], None],
     warnings: Sequence[str] = (),
 ) -> Report:
-    """Returns the report, which is also written to the folder ``output``.
+    """Runs the benchmark and returns its report, which is also written to the directory ``output``.
 
     Args:
         jobs, peers: by name. Peers are shell commands, and need a single job.
         baseline: the path of an earlier report.
-        warnings: what the report should say about the jobs.
+        warnings: warnings about the jobs, to include in the report.
 
     Raises:
         MrcoreError: a run failed, the input changed, or an argument is unusable.
@@ -92,50 +92,53 @@ def run_sweep(
         _check_folder("the report directory", output, corpus)
         if not overwrite and any(os.path.lexists(Path(output, name)) for name in _FILES):
             raise OutputExistsError(f"a report exists: {shown(output)}: name another directory, or set --overwrite")
-    earlier = None if baseline is None else read_report(baseline)
+    baseline_report = None if baseline is None else read_report(baseline)
     progress("reading the corpus")
     content = content_of(corpus.files)
     report = _empty_report(corpus, content, options)
     report.warnings += warnings
     with writing(os.fsencode(tmp)), tempfile.TemporaryDirectory(prefix="mrcore-bench-", dir=tmp) as name:
-        work = Path(name).absolute()
-        trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work), options))
+        work_dir = Path(name).absolute()
+        trials = list(_trials(jobs, peers, _fractions(corpus, content, options.fraction, work_dir), options))
         for trial in trials:
-            trial.command(work)  # refuses a bad command before the first run
+            trial.command(work_dir)  # refuses a bad command before the first run
             report.results.append(Result(trial.setting, trial.content.size, [], {}, trial.uncompressed_bytes))
-        if earlier is not None:
-            check_baseline(report, earlier, str(baseline))
-        cold = [one.corpus.files[0] for one in trials if one.setting.cache == "cold" and one.corpus.files]
-        if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold):
+        if baseline_report is not None:
+            check_baseline(report, baseline_report, str(baseline))
+        cold_files = [trial.corpus.files[0] for trial in trials if trial.setting.cache == "cold" and trial.corpus.files]
+        if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold_files):
             report.warnings.append("cold runs were warm: their input is on a file system in memory: put it on a disk")
         outputs = Outputs()
         for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):
             trial = trials[index]
             progress(f"run {count} of {len(trials) * options.repeat}: {trial.setting}")
             prepare(trial.corpus.files, options.touch_bytes, is_cold=trial.setting.cache == "cold")
-            (work / "run").mkdir()
-            run = trial.run(work / "run")
+            (work_dir / "run").mkdir()
+            run = trial.run(work_dir / "run")
             report.results[index].runs.append(run)
             if peers:
-                outputs.add(trial.setting, run, trial.output_files(work / "run"))
-            remove_tree(str(work / "run"))
+                outputs.add(trial.setting, run, trial.output_files(work_dir / "run"))
+            remove_tree(str(work_dir / "run"))
             check_unchanged(trial.corpus.inputs)
     outputs.compare(report)
-    conclude(report, earlier)
+    conclude(report, baseline_report)
     if output is not None:
         _write(report, output)
     return report
 
 
-def _check_folder(what: str, folder: str, corpus: Corpus) -> None:
-    refuse_url(folder, what)
-    place = Path(os.path.realpath(folder))
+def _check_folder(description: str, folder: str, corpus: Corpus) -> None:
+    """Raises an error unless a directory is local, writable and outside the corpus."""
+    refuse_url(folder, description)
+    real_path = Path(os.path.realpath(folder))
     for path in corpus.paths:
-        if any((place / name).is_relative_to(os.path.realpath(path)) for name in _FILES):
-            raise UsageError(f"{what} {shown(folder)} would change the input {shown(path)}: name one outside it")
-    nearest = next(one for one in (place, *place.parents) if os.path.lexists(one))
+        if any((real_path / name).is_relative_to(os.path.realpath(path)) for name in _FILES):
+            raise UsageError(f"{description} {shown(folder)} would change the input {shown(path)}: name one outside it")
+    nearest = next(ancestor for ancestor in (real_path, *real_path.parents) if os.path.lexists(ancestor))
     if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
-        raise OutputExistsError(f"cannot write: {shown(str(nearest))} is no writable directory: change {what}")
+        raise OutputExistsError(
+            f"cannot write: {shown(str(nearest))} is not a writable directory: change {description}"
+        )
 
 
 def _empty_report(corpus: Corpus, content: Content, options: Options) -> Report:
@@ -154,15 +157,16 @@ def _empty_report(corpus: Corpus, content: Content, options: Options) -> Report:
 
 
 def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) -> dict[float, tuple[Corpus, Content]]:
-    made = {1.0: (corpus, whole)}
+    """Copies each fraction of the corpus under ``work``, and returns the copies with their content by fraction."""
+    by_share = {1.0: (corpus, whole)}
     by_size = {whole.size: 1.0}
     for share in [share for share in shares if share < 1]:
         part = corpus.fraction(share, work / f"fraction-{share}")
-        made[share] = part, (content := content_of(part.files))
-        if (same := by_size.setdefault(content.size, share)) != share:
-            why = "only files of uncompressed lines can be cut: use more files, or other fractions"
-            raise UsageError(f"the fractions {share:g} and {same:g} are the same {content.size:,} bytes: {why}")
-    return made
+        by_share[share] = part, (content := content_of(part.files))
+        if (other_share := by_size.setdefault(content.size, share)) != share:
+            hint = "only files of uncompressed lines can be cut: use more files, or other fractions"
+            raise UsageError(f"the fractions {share:g} and {other_share:g} are the same {content.size:,} bytes: {hint}")
+    return by_share
 
 
 def _trials(
@@ -175,9 +179,9 @@ def _trials(
         for memory in options.memory:
             yield Trial(Setting(job, None, workers, memory, share, cache), jobs[job], *source)
         for name, template in peers.items():
-            theirs = workers if "workers" in placeholders(template) else None
-            if theirs or workers == options.workers[-1]:
-                yield Trial(Setting(job, shown(name), theirs, None, share, cache), template, *source)
+            peer_workers = workers if "workers" in placeholders(template) else None
+            if peer_workers or workers == options.workers[-1]:
+                yield Trial(Setting(job, shown(name), peer_workers, None, share, cache), template, *source)
 
 
 def _write(report: Report, folder: str) -> None:

@@ -11,7 +11,7 @@ Cell = Callable[[Result], str]
 
 
 def by_job(report: Report) -> dict[str, list[Result]]:
-    """Returns the results of each job, with those of its peers."""
+    """Returns the results grouped by job, including the peers' results."""
     jobs: dict[str, list[Result]] = {}
     for result in report.results:
         jobs.setdefault(result.setting.job, []).append(result)
@@ -19,7 +19,7 @@ def by_job(report: Report) -> dict[str, list[Result]]:
 
 
 def label_of(result: Result) -> str:
-    """Returns what distinguishes a result from the others of its job."""
+    """Returns a label of program and settings, which is unique among the results of a job."""
     return f"{result.setting.peer or 'mrcore'} {result.setting.flags()}".rstrip()
 
 
@@ -61,7 +61,7 @@ def _median_of(name: str, unit: int = 1) -> Cell:
 
 
 def _records_read(result: Result) -> str:
-    """A peer's runs have mrcore's count, which does not say how many the peer has read."""
+    """Formats the number of records read. Returns "" for a peer, whose runs only hold a copy of mrcore's count."""
     documents = result.runs[0].documents
     return "" if documents is None or result.setting.peer else f"{documents:,}"
 

@@ -1,4 +1,4 @@
-"""Runs a job or a peer once, in a folder of its own, and reads what it left there."""
+"""Runs a job or a peer once in its own directory, and reads its output."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from mrcore.errors import MrcoreError
 from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_WORK
 
 Job = Callable[[list[str], str, Setting], list[str]]
-"""Makes a command of the input paths, the output path and a setting. It prints a job report, as ``--json`` does."""
+"""Builds a command from the input paths, the output path and a setting.
+
+The command must print a job report, as ``--json`` does.
+"""
 
 _SAMPLING = 0.01
 _BOOKKEEPING = frozenset(map(os.fsdecode, OUTPUT_EXTRAS))
@@ -33,7 +36,7 @@ class Trial(NamedTuple):
     uncompressed_bytes: int | None
 
     def command(self, folder: Path) -> list[str]:
-        """Returns the command that writes into a folder."""
+        """Returns the trial's command, with its output under ``folder``."""
         setting = self.setting
         output = str(folder / "output")
         if isinstance(self.program, str):
@@ -41,12 +44,16 @@ class Trial(NamedTuple):
         return self.program(self.corpus.paths, output, setting)
 
     def run(self, folder: Path) -> Run:
-        """Runs it in the current directory, with all its files in an empty folder. Raises MrcoreError if it fails."""
-        output, tmp, printed, errors = (folder / name for name in ("output", "tmp", "stdout", "stderr"))
+        """Runs the trial in the current directory and returns its measurements. Raises MrcoreError if it fails.
+
+        All files of the run go into ``folder``, which must be empty.
+        """
+        output, tmp, stdout_path, stderr_path = (folder / name for name in ("output", "tmp", "stdout", "stderr"))
         tmp.mkdir()
-        history = {} if self.setting.peer else {"XDG_STATE_HOME": str(folder)}  # the user's own would be flooded
-        with printed.open("wb") as stdout, errors.open("wb") as stderr:
-            used = measure(
+        # Keep runs out of the user's job history.
+        history = {} if self.setting.peer else {"XDG_STATE_HOME": str(folder)}
+        with stdout_path.open("wb") as stdout, stderr_path.open("wb") as stderr:
+            usage = measure(
                 self.command(folder),
                 sampling=_SAMPLING,
                 folders=[tmp, output / os.fsdecode(OUTPUT_WORK)],
@@ -55,47 +62,47 @@ class Trial(NamedTuple):
                 stderr=stderr,
                 env=environment(tmp) | history,
             )
-        if used.status:
-            raise self._failure(used.status, tail_of(errors))
-        told = {} if self.setting.peer else self._report_in(printed)
-        if "result" in told and not output.exists():
-            output.write_text(json.dumps(told["result"]))
+        if usage.status:
+            raise self._failure(usage.status, tail_of(stderr_path))
+        job_report = {} if self.setting.peer else self._report_in(stdout_path)
+        if "result" in job_report and not output.exists():
+            output.write_text(json.dumps(job_report["result"]))
         written = content_of(self.output_files(folder))
-        counters = told.get("counters", {})
+        counters = job_report.get("counters", {})
         is_plain = self.corpus.inputs and all(map(self.corpus.is_plain, self.corpus.inputs))
         documents = counters.get("records_in") or (self.content.lines if is_plain else None)
         return Run(
-            used.seconds,
-            used.cpu_s,
-            used.other_cpu_s,
-            used.memory_bytes,
-            max(used.folder_bytes, told.get("tmp", {}).get("peak", 0)),
-            self.content.size / 1e6 / used.seconds,
+            usage.seconds,
+            usage.cpu_s,
+            usage.other_cpu_s,
+            usage.memory_bytes,
+            max(usage.folder_bytes, job_report.get("tmp", {}).get("peak", 0)),
+            self.content.size / 1e6 / usage.seconds,
             documents,
-            documents and documents / used.seconds,
-            {name: seconds for name, seconds in told.get("seconds", {}).items() if name != "total"},
+            documents and documents / usage.seconds,
+            {name: seconds for name, seconds in job_report.get("seconds", {}).items() if name != "total"},
             written.size,
             written.digest,
-            None if self.uncompressed_bytes is None else self.uncompressed_bytes / 1e6 / used.seconds,
-            None if "result" in told else counters.get("records_out"),
+            None if self.uncompressed_bytes is None else self.uncompressed_bytes / 1e6 / usage.seconds,
+            None if "result" in job_report else counters.get("records_out"),
         )
 
     def output_files(self, folder: Path) -> list[Path]:
-        """Returns the files of the result that a run has left in a folder, without bookkeeping."""
+        """Returns the output files of a run in ``folder``, without bookkeeping files."""
         is_printed = isinstance(self.program, str) and "output" not in placeholders(self.program)
         output = folder / ("stdout" if is_printed else "output")
         return [path for path in files_in(output) if path.parent != output or path.name not in _BOOKKEEPING]
 
-    def _report_in(self, printed: Path) -> dict[str, Any]:
-        with printed.open("rb") as file:
+    def _report_in(self, stdout_path: Path) -> dict[str, Any]:
+        with stdout_path.open("rb") as file:
             try:
                 return dict(json.loads(file.readline()))
             except (ValueError, TypeError):
                 raise MrcoreError(f"{self.setting} printed no job report: check that it runs to its end") from None
 
     def _failure(self, status: int, errors: str) -> MrcoreError:
-        how = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
-        why = " ".join(f"\n{errors}".rpartition("\nmrcore: ")[2].split()) or "run it by itself to see why"
-        error = MrcoreError(f"{'peer ' if self.setting.peer else ''}{self.setting} {how}: {why}")
+        outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"
+        reason = " ".join(f"\n{errors}".rpartition("\nmrcore: ")[2].split()) or "run it by itself to see why"
+        error = MrcoreError(f"{'peer ' if self.setting.peer else ''}{self.setting} {outcome}: {reason}")
         error.exit_code = status if status > 0 and not self.setting.peer else 1
         return error

@@ -15,7 +15,7 @@ def uncompressed_blocks(path: Path) -> Iterator[bytes]:
     """Yields the content of a file, decompressed if mrcore knows its format.
 
     Raises:
-        MrcoreError: the file is unreadable or damaged, or a library for its format is missing.
+        MrcoreError: the file is unreadable or corrupt, or a library for its format is missing.
     """
     with reading(bytes(path)), path.open("rb", buffering=0) as file:
         packing = compression_of(bytes(path), file.read(HEAD_BYTES))
