@@ -52,14 +52,14 @@ def peak_of(sample: Callable[[], tuple[int, ...]], share: float) -> Iterator[lis
     peak = list[int]()
     done = threading.Event()
 
-    def look() -> None:
+    def sample_until_done() -> None:
         cost_s = 0.0
         while share and not done.wait(max(_INTERVAL_S, cost_s / share)):
             start_s = time.thread_time()
             peak[:] = max(peak, list(sample()))
             cost_s = time.thread_time() - start_s
 
-    thread = threading.Thread(target=look)
+    thread = threading.Thread(target=sample_until_done)
     thread.start()
     try:
         yield peak

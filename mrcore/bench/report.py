@@ -137,7 +137,9 @@ class Report(Struct):
 
 def number(value: float) -> str:
     """Formats a number with three significant digits, or as an integer from 100 upward."""
-    return f"{value:,.0f}" if value >= 99.95 or not value else f"{value:#.3g}" if value >= 0.001 else "<0.001"
+    if value >= 99.95 or not value:
+        return f"{value:,.0f}"
+    return f"{value:#.3g}" if value >= 0.001 else "<0.001"
 
 
 def read_report(path: str) -> Report:
