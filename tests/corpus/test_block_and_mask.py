@@ -59,8 +59,8 @@ def test_lists_of_the_program_and_other_formats():
     [
         ("", 2, "block needs a list"),
         ("--domains missing", 3, "missing"),
-        ("--domains urls", 3, "no domain: urls, line 2: https://a.example/b"),
-        ("--urls table", 3, "no URL: table, line 1"),
+        ("--domains urls", 3, "not a domain: urls, line 2: https://a.example/b"),
+        ("--urls table", 3, "not a URL: table, line 1"),
         ("--urls urls --url-field link", 3, "no document has the column 'link'"),
         ("--urls urls --url-field id", 3, "a URL that is no string"),
     ],

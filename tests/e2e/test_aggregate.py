@@ -193,7 +193,7 @@ def test_what_is_in_another_encoding_is_told(shell):
     shell.write("x.csv", "k\né\n".encode("utf-16-be"))
     assert shell.run(*what).failed(3, "text in UTF-16: x.csv: add --encoding utf-16-be")
     shell.write("x.csv", b"k,v\r1,2\r")
-    assert shell.run(*what, "--no-detect").failed(3, "lines that end in CR without LF: x.csv")
+    assert shell.run(*what, "--no-detect").failed(3, "lines end in CR without LF: x.csv")
     shell.write("x.csv", "k\né\n".encode("cp1252"))
     assert shell.run(*what).failed(3, "x.csv, row 1, byte 2, column k: ", "such as --encoding cp1252")
     assert shell.run(*what, "--type", "k=binary").status == 0

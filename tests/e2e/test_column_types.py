@@ -134,7 +134,7 @@ def test_where_bytes_have_no_place(sales):
     for make, said in (
         (lambda: read.select(x=mr.col("raw").upper()), "not defined for binary: convert it with cast"),
         (lambda: read.write_csv("o", partition_by="raw"), "partition by binary column 'raw': convert it"),
-        (lambda: mr.read_csv("sales.csv", types=TYPES, encoding="cp1252"), "binary column 'raw' in cp1252 text"),
+        (lambda: mr.read_csv("sales.csv", types=TYPES, encoding="cp1252"), "binary column 'raw' from cp1252 text"),
         (lambda: mr.read_csv("in", types={"k": bytes}), "partition column 'k' cannot be binary: state its"),
         (lambda: read.group_by("n").agg(x=mr.sum("raw")), "needs a numeric column"),
         (lambda: read.join(read.select("n", raw=mr.lit("a")), on="raw"), "raw"),

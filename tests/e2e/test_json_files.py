@@ -94,7 +94,7 @@ def test_faults_of_an_array_have_their_row_and_byte():
         read.write_jsonl("out", split=500, executor=HERE)
     assert read.collect(mr.Local(workers=0, skip_bad=2)) == ROWS
     Path("x.json").write_text(json.dumps(ROWS)[:-1])
-    with pytest.raises(mr.BadRecordError, match=r"JSON that ends inside an array.*x\.json"):
+    with pytest.raises(mr.BadRecordError, match=r"the JSON ends inside an array.*x\.json"):
         mr.read_jsonl("x.json").collect(HERE)
     Path("x.json").write_text(" [ ]\n")
     assert mr.read_jsonl("x.json").collect(HERE) == []

@@ -161,7 +161,7 @@ def test_dates_of_an_open_order_are_compared_as_text_with_a_note(read, capsys):
 def test_dates_among_other_text_are_compared_as_text_with_a_note(read, capsys):
     values = ["pending", "25/12/2025", "03/02/2026"]
     assert column(read(values).agg(day=mr.min("day"))) == ["03/02/2026"]
-    assert "compared as text: it also has 'pending': name that with --null" in capsys.readouterr().err
+    assert "compared as text: it also has 'pending': mark that as missing with --null" in capsys.readouterr().err
     assert column(read(values, nulls=["pending"]).agg(day=mr.min("day"))) == [CHRISTMAS]
 
 
@@ -228,7 +228,7 @@ def test_a_choice_among_columns_of_times_is_compared_as_times(tmp_path):
 
 def test_a_note_names_times_that_cannot_be_parsed(read, capsys):
     read(["2026-01-15 09:00:00 CEST"]).where(col("day") >= "2026-01-15T08:00")
-    assert "'2026-01-15 09:00:00 CEST' is no time in a known spelling" in capsys.readouterr().err
+    assert "'2026-01-15 09:00:00 CEST' is not a time in a known spelling" in capsys.readouterr().err
 
 
 def test_texts_that_only_resemble_times_are_compared_as_text(read):

@@ -44,7 +44,7 @@ def test_the_option_has_settings_and_options():
         ("s3://b,anonymus", "anonymous"),
         ("s3://b,forward=perhaps", "true or false"),
         ("s3://b,anonymous,profile=p", "uses no profile"),
-        ("s3://b/*,region=r", "no pattern"),
+        ("s3://b/*,region=r", "cannot be a pattern"),
         ("s3://u:hidden@b,region=r", "password"),
     ],
 )

@@ -209,7 +209,7 @@ def test_an_answer_without_a_length_is_refused_unless_it_is_a_range(shell, site)
     site.is_chunked = True
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED
     site.has_ranges = False
-    assert shell.run("wordcount", f"{site.url}/a.txt").failed(3, "/a.txt", "does not tell the size", "curl")
+    assert shell.run("wordcount", f"{site.url}/a.txt").failed(3, "/a.txt", "does not report the size", "curl")
 
 
 def test_errors_are_one_line(shell, site):

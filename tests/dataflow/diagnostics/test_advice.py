@@ -124,7 +124,7 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
         lambda: rows(n="string").join(texts(), on="n", suffix="_b").select(v=mr.col("price_b")),
         [3],
     ),
-    "make a column of it with select()": (
+    "extract it into a column with select()": (
         lambda: objects().join(rows(), how="outer", left_on="u.n", right_on="n"),
         lambda: objects().select(v=mr.col("u.n")).join(rows(), how="outer", left_on="v", right_on="n"),
         [1, 2, 3],

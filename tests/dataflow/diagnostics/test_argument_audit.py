@@ -366,6 +366,6 @@ def test_calls_that_are_refused(call):
     ],
 )
 def test_a_text_that_names_a_column_warns_at_any_depth(call):
-    with pytest.warns(UserWarning, match="'a' is that text, not the column"):
+    with pytest.warns(UserWarning, match="'a' is a text literal, not the column"):
         as_text = result_of(mr, "text", call.replace("X", "'a'"))
     assert as_text == result_of(mr, "text", call.replace("X", "pl.lit('a')"))

@@ -205,7 +205,7 @@ def test_windows_are_shown_as_they_can_be_written():
 @pytest.mark.parametrize(
     ("make", "message"),
     [
-        (lambda: mr.Tumbling("1mo1d"), "no other units beside months"),
+        (lambda: mr.Tumbling("1mo1d"), "cannot mix months or years"),
         (lambda: mr.Tumbling("-1mo"), "more than 0"),
         (lambda: mr.Tumbling("-1w"), "more than 0"),
         (lambda: mr.Tumbling("1M"), r"size='1M' is not a duration: write it with its unit \(y, q, mo, w"),

@@ -177,7 +177,7 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
         (lambda rows: rows.with_time("ts", unit="s", disorder=5), "disorder=5 is not a duration"),
         (lambda rows: rows.with_time("ts", unit="s").window("10s"), "needs mr.Tumbling"),
         (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1d", zone="Mars")), "unknown time zone"),
-        (lambda rows: rows.with_time("ts", unit="s").sort_by("v").window(mr.Tumbling("1s")), "no event time behind"),
+        (lambda rows: rows.with_time("ts", unit="s").sort_by("v").window(mr.Tumbling("1s")), "no event time after"),
         (lambda rows: rows.sort_by("v").with_time("ts", unit="s", disorder="5s").window(mr.Tumbling("1s")), "=None"),
         (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).group_by("no"), "no column 'no'"),
         (lambda rows: rows.with_time("ts", unit="s").window(mr.Tumbling("1s")).agg(window_end=mr.count()), "duplicate"),

@@ -92,7 +92,7 @@ def test_a_resumed_job_notices_an_edited_script(tmp_path):
         ("sleep 600 &", {}, "left child processes behind: .* exit status 0"),
         ("setsid sleep 600 <&- >&- 2>&- &", {}, "left child processes behind"),
         ("yes >&2", {}, "wrote more than 64MiB to standard error"),
-        (r"printf '\377\n'", {}, "not UTF-8: .*xff: give it bytes"),
+        (r"printf '\377\n'", {}, "not UTF-8: .*xff: to get bytes, pass it bytes"),
     ],
 )
 def test_a_failure_names_the_command_and_leaves_no_process(script, options, message, mark, monkeypatch):

@@ -270,7 +270,7 @@ def test_files_without_a_header_are_read_together_but_not_with_one_that_has_it(t
     (tmp_path / "2.csv").write_text("c,9\n")
     assert mr.read_csv(tmp_path).agg(n=mr.sum("c2")).collect(INLINE) == [{"n": 21}]
     (tmp_path / "3.csv").write_text("k,v\nd,1\n")
-    with pytest.raises(mr.InputError, match=r"a header, unlike in the other files: .*3\.csv: 'k,v'"):
+    with pytest.raises(mr.InputError, match=r"a header, unlike the other files: .*3\.csv: 'k,v'"):
         mr.read_csv(tmp_path)
 
 

@@ -235,7 +235,7 @@ def test_a_folder_of_tables_is_no_text_but_source_code_with_binaries_is(capsys):
     for name, data in {"a.py": b"word", "b.html": PAGE, "c.pdf": PDF, "d.xlsx": workbook()}.items():
         put(f"src/{name}", data)
     assert words("src") == words("src", compression="none")
-    assert "not text, and read as bytes: src/c.pdf, src/d.xlsx" in capsys.readouterr().err
+    assert "not text, and are read as bytes: src/c.pdf, src/d.xlsx" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("data", [PAGE, POINTER])

@@ -134,7 +134,7 @@ def test_an_unknown_name_is_refused_with_the_known_ones(tmp_path):
 
 def test_two_operators_cannot_share_a_name(tmp_path):
     append(tmp_path / "a.csv", (1, "ann"))
-    with pytest.raises(mr.UsageError, match="name='count' is that of another operator"):
+    with pytest.raises(mr.UsageError, match="name='count' is already used by another operator"):
         start(counted(counted(timed(tmp_path), name="count"), name="count"), tmp_path)
 
 
