@@ -1,4 +1,4 @@
-"""Gets the blobs that a store lacks over a connection, one after the other, without a socket."""
+"""Downloads missing blobs from a peer into a blob store, one at a time. The caller does the socket I/O."""
 
 from __future__ import annotations
 
@@ -16,45 +16,55 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.blobs import BlobStore, BlobWriter
 
 ASKED_MAX = 4
-"""Pieces that are asked for and have not come: enough to keep a long way busy, and few enough for other messages."""
+"""The limit on outstanding piece requests.
+
+It is high enough to keep a high-latency link busy, and low enough not to hold up other messages.
+"""
 
 
 class _Wanted(NamedTuple):
+    """The size of a requested blob, and the callbacks that wait for it."""
+
     size: int
     told: list[Callable[[MrcoreError | None], None]]
 
 
 class BlobPuller:
-    """Asks one peer for blobs. The caller sends what ``ask`` gets, and passes on each :class:`BlobPiece` that comes.
+    """Downloads blobs from one peer. The caller passes each received :class:`BlobPiece` to :meth:`take`.
 
     Args:
-        store: takes the blobs.
-        ask: sends a message. The caller calls :meth:`restart` when another connection has taken the place of this one.
+        store: receives the blobs.
+        ask: sends a piece request to the peer. The caller must call :meth:`restart` after reconnecting.
 
     Attributes:
-        turn: hears of a blob that the peer does not have rightly; returns whether another peer is asked from now on.
+        turn: called with the name of a blob that is missing or wrong on the peer. Returns True if it has redirected
+            later requests to another peer, in which case the download starts again.
     """
 
     def __init__(self, store: BlobStore, ask: Callable[[AskPiece], None]) -> None:
         self._store = store
         self._ask = ask
         self._wanted: dict[str, _Wanted] = {}
-        self._writer: BlobWriter | None = None  # of the first one that is wanted
+        self._writer: BlobWriter | None = None  # for the first pending blob
         self.turn: Callable[[str], bool] = lambda name: False
-        self._asked = 0  # offset up to which pieces of it were asked for
+        self._asked = 0  # the offset up to which pieces of the current blob have been requested
 
-    def want(self, name: str, size: int, told: Callable[[MrcoreError | None], None]) -> None:
-        """Calls ``told`` as soon as the store has a blob: at once if it has it. With an error, it will not get it."""
+    def want(self, name: str, size: int, on_done: Callable[[MrcoreError | None], None]) -> None:
+        """Requests a blob, and calls ``on_done`` with None once the store has it, or with the error on failure.
+
+        If the store already has the blob, ``on_done`` is called immediately.
+        """
         if name in self._store or self._store.unwritten(name):
-            told(None)
+            on_done(None)
             return
-        self._wanted.setdefault(name, _Wanted(size, [])).told.append(told)
+        self._wanted.setdefault(name, _Wanted(size, [])).told.append(on_done)
         self._go_on()
 
     def take(self, piece: BlobPiece) -> None:
-        """Takes a piece. One that was not asked for, as on a connection before this one, is ignored.
+        """Writes a received piece to the current blob, and requests more pieces.
 
-        An unwritten blob need not be asked for.
+        An unexpected piece, such as one requested on an earlier connection, is ignored. The exception is a memory-only
+        blob, which the peer may push without a request.
         """
         writer = self._writer
         if not piece.offset and piece.data.startswith(UNWRITTEN) and name_of_bytes(piece.data) == piece.blob:
@@ -78,32 +88,33 @@ class BlobPuller:
         self._go_on()
 
     def restart(self) -> None:
-        """Asks again for what has not come."""
+        """Repeats the requests for the pieces that have not arrived."""
         if self._writer is not None:
             self._asked = self._writer.written
         self._go_on()
 
     def close(self) -> None:
-        """Leaves no unfinished file. Nobody is told any more."""
+        """Deletes the partial file and drops all pending requests without calling their callbacks."""
         self._wanted.clear()
         if self._writer is not None:
             self._writer.leave()
             self._writer = None
 
     def _go_on(self) -> None:
-        """Asks for the next pieces of the blob that is being written, or begins the next blob."""
+        """Requests the next pieces of the current blob, or starts the next pending blob."""
         while self._writer is None and self._wanted:
-            name, wanted = next(iter(self._wanted.items()))
-            if name in self._store:  # another puller has brought it, and to begin anew would take it from its job
+            name, pending = next(iter(self._wanted.items()))
+            # Another puller has downloaded it. Starting again would remove it while a job uses it.
+            if name in self._store:
                 self._tell(name, None)
                 continue
             try:
-                self._writer = self._store.begin(name, wanted.size)
+                self._writer = self._store.begin(name, pending.size)
                 self._asked = 0
             except MrcoreError as error:
                 self._tell(name, error)
             else:
-                if not wanted.size:
+                if not pending.size:
                     self._finish(self._writer)
         writer = self._writer
         while writer is not None and self._asked < min(writer.size, writer.written + ASKED_MAX * PIECE_BYTES):
@@ -111,6 +122,7 @@ class BlobPuller:
             self._asked += PIECE_BYTES
 
     def _finish(self, writer: BlobWriter) -> None:
+        """Verifies and stores a fully received blob, and ends its download."""
         try:
             writer.finish()
         except CorruptionError:
@@ -121,23 +133,24 @@ class BlobPuller:
             self._end(writer, None)
 
     def _end(self, writer: BlobWriter, error: MrcoreError | None) -> None:
+        """Closes the writer and reports the outcome, unless the blob will be retried from another peer."""
         self._writer = None
         writer.leave()
         if not (isinstance(error, InputError) and self.turn(writer.name)):
             self._tell(writer.name, error)
 
     def _tell(self, name: str, error: MrcoreError | None) -> None:
-        for told in self._wanted.pop(name).told:
-            told(error)
+        for callback in self._wanted.pop(name).told:
+            callback(error)
 
 
 def _changed() -> InputError:
     return InputError("a file of the job is missing, or has changed since the job started: run the job again")
 
 
-def piece_of(store: BlobStore, ask: AskPiece) -> BlobPiece:
-    """Returns the answer of a process that has a store."""
-    data = store.unwritten(ask.blob)
-    with contextlib.suppress(KeyError, OSError):  # it is gone
-        data = read_piece(store.path(ask.blob), ask.offset, PIECE_BYTES)
-    return BlobPiece(ask.blob, ask.offset, data)
+def piece_of(store: BlobStore, request: AskPiece) -> BlobPiece:
+    """Returns the requested piece of a blob. Its data is empty if the store does not have the blob."""
+    data = store.unwritten(request.blob)
+    with contextlib.suppress(KeyError, OSError):  # the blob is not on disk
+        data = read_piece(store.path(request.blob), request.offset, PIECE_BYTES)
+    return BlobPiece(request.blob, request.offset, data)

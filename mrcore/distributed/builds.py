@@ -1,4 +1,4 @@
-"""What a process runs tasks with. Where two processes differ in this, the same spec may give other bytes."""
+"""Identifies the build that runs tasks. Different builds may produce different bytes from the same task spec."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ from mrcore.version import __version__
 
 
 def own_build() -> str:
-    """Returns the versions of mrcore and Python, and the kind of machine."""
+    """Returns a string with this process's mrcore version, Python version and CPU architecture."""
     version = platform.python_version_tuple()
     return f"mrcore {__version__}, Python {version[0]}.{version[1]}, {platform.machine()}"

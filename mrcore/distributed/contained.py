@@ -1,12 +1,12 @@
-"""Keeps an error to the connection or the job that it is about, so that it does not end the coordinator of all.
+"""Confines an error to the connection or job that caused it, so that it does not stop the shared coordinator.
 
-The event loop ends with the first error that reaches it. So each place where the coordinator begins to work for one
-peer or one job is a ``with contained(...)``. Three kinds of errors are left:
+The event loop stops at the first exception that reaches it. The coordinator therefore wraps all work for a single peer
+or job in ``with contained(...)``. There are three kinds of errors:
 
-- What a peer may do wrong has an error of its own, and is handled where it is found.
-- Any other error, of the disk or of a defect of ours, costs one connection or one job, and a line in the log.
-- An error inside the scheduler or of the journal ends the coordinator. What it knows may then differ from what is
-  durable, so only a new one, which reads the journal, can go on rightly.
+- An anticipated mistake by a peer has its own exception, and is handled where it is detected.
+- Any other error, such as a disk failure or a bug in mrcore, is logged and ends one connection or job.
+- An error in the scheduler or the journal stops the coordinator. Its in-memory state may then differ from the durable
+  state, so only a new coordinator that replays the journal can continue safely.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class Notes(Protocol):
-    """The coordinator's process."""
+    """The parts of the coordinator's server that :func:`contained` needs."""
 
     coordinator: Coordinator
 
@@ -35,28 +35,28 @@ class Notes(Protocol):
 
 
 @contextlib.contextmanager
-def contained(server: Notes, whose: str, end: Callable[[], None]) -> Iterator[None]:
-    """Ends one connection or one job if the body raises an error, and writes a line into the log.
+def contained(server: Notes, subject: str, abort: Callable[[], None]) -> Iterator[None]:
+    """Logs an exception raised by the body, and aborts only the affected connection or job.
 
     Args:
-        whose: names it in the log.
-        end: ends it.
+        subject: describes the connection or job in the log.
+        abort: closes the connection or ends the job.
 
     Raises:
-        Exception: the scheduler was left in the middle of an event.
+        Exception: the original exception, if it interrupted the scheduler in the middle of an event.
     """
     try:
         yield
     except Exception as error:
         if server.coordinator.scheduler.is_torn:
             raise
-        server.note(f"ends {whose}: {clipped(told(error), TEXT_MAX)}")
-        end()
+        server.note(f"aborting {subject}: {clipped(told(error), TEXT_MAX)}")
+        abort()
 
 
 def told(error: Exception) -> str:
-    """Returns an error in words; of one that nobody expected, also its place."""
+    """Returns the message of an error. For an unexpected exception, adds its type and source location."""
     if isinstance(error, MrcoreError):
         return str(error)
-    last = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{type(error).__name__}: {error} ({os.path.basename(last.filename)}, line {last.lineno})"
+    frame = traceback.extract_tb(error.__traceback__)[-1]
+    return f"{type(error).__name__}: {error} ({os.path.basename(frame.filename)}, line {frame.lineno})"

@@ -1,4 +1,4 @@
-"""A log whose lines others cause: whoever makes error after error must not fill the disk with them."""
+"""A rate-limited log, so that a peer that keeps causing errors cannot fill the disk."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-LINES_MAX = 100  # at once
-LINES_PER_S = 2.0  # after that
+LINES_MAX = 100  # burst size
+LINES_PER_S = 2.0  # sustained rate
 
 
 class LimitedLog:
-    """Passes lines on, and leaves out those that come too fast. The next line says how many these were.
+    """Rate-limits log lines with a token bucket. The next line written reports how many were dropped.
 
     Args:
-        note: takes lines.
-        clock: returns seconds.
+        note: writes a line to the underlying log.
+        clock: returns the time in seconds.
     """
 
     def __init__(self, note: Callable[[str], None], clock: Callable[[], float] = time.monotonic) -> None:
@@ -28,14 +28,14 @@ class LimitedLog:
         self._left_out = 0
 
     def __call__(self, text: str) -> None:
-        """Takes a line."""
+        """Logs a line, or drops it if the rate limit is exceeded."""
         now = self._clock()
         self._room = min(LINES_MAX, self._room + (now - self._seen) * LINES_PER_S)
         self._seen = now
         if self._room < 1:
             self._left_out += 1
             return
-        more = self._left_out
+        suppressed = self._left_out
         self._left_out = 0
         self._room -= 1
-        self._note(f"{text} ({more} earlier lines were suppressed)" if more else text)
+        self._note(f"{text} ({suppressed} earlier lines were suppressed)" if suppressed else text)

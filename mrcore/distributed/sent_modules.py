@@ -1,8 +1,8 @@
-"""Users' modules on their way to workers on other machines.
+"""Ships the user's modules to workers on other machines.
 
-The driver sends the files of all modules that it has loaded or that their functions import later, except those of
-installed libraries, which each machine needs itself. A worker imports users' functions from the folders of the driver's
-``sys.path`` as far as it sees the same files there. For the others, it makes folders of its own.
+The driver sends the file of every module that it has loaded, or that their functions import lazily. Installed libraries
+are not sent: each machine needs its own. A worker imports from a directory on the driver's ``sys.path`` if it sees the
+same files there. Otherwise it builds a local copy of that directory from the files sent.
 """
 
 from __future__ import annotations
@@ -30,7 +30,13 @@ _SENT = re.compile(r'File "[^"\n]*/modules-[0-9a-f]{64}/')
 
 
 class SentModule(msgspec.Struct, frozen=True, array_like=True):
-    """The file of a module: a folder on the driver's ``sys.path``, the path from there, and the blob with the bytes."""
+    """A module file that the driver sends to workers.
+
+    Attributes:
+        place: a directory on the driver's ``sys.path``.
+        name: the file's path relative to that directory.
+        blob, size: the name and size of the blob with the file's contents.
+    """
 
     place: bytes
     name: bytes
@@ -46,68 +52,75 @@ class SentModule(msgspec.Struct, frozen=True, array_like=True):
         return False
 
 
-def modules_of(places: Iterable[bytes], blob_of: Callable[[bytes], tuple[str, int]]) -> tuple[SentModule, ...]:
-    """Returns the users' modules that this process has loaded, and those that their functions import later.
+def modules_of(import_paths: Iterable[bytes], blob_of: Callable[[bytes], tuple[str, int]]) -> tuple[SentModule, ...]:
+    """Returns the user modules that this process has loaded or that their functions import lazily.
 
     Args:
-        places: where modules are imported from.
-        blob_of: returns name and size of the blob with the bytes of a file.
+        import_paths: the directories from which modules are imported.
+        blob_of: returns the name and size of the blob with a file's contents.
     """
-    folders = sorted({place.rstrip(b"/") + b"/" for place in places}, key=len, reverse=True)
-    later = imported_later([os.fsdecode(folder) for folder in folders]) if folders else []
-    found = []
-    for path in sorted(map(os.fsencode, {**checks_of_modules(), **dict.fromkeys(later)})):
-        place = next((folder for folder in folders if path.startswith(folder)), None)
-        if place is not None:
-            found.append(SentModule(place.rstrip(b"/"), path[len(place) :], *blob_of(path)))
-    return tuple(found)
+    directories = sorted({root.rstrip(b"/") + b"/" for root in import_paths}, key=len, reverse=True)
+    lazy_imports = imported_later([os.fsdecode(directory) for directory in directories]) if directories else []
+    modules = []
+    for path in sorted(map(os.fsencode, {**checks_of_modules(), **dict.fromkeys(lazy_imports)})):
+        root = next((directory for directory in directories if path.startswith(directory)), None)
+        if root is not None:
+            modules.append(SentModule(root.rstrip(b"/"), path[len(root) :], *blob_of(path)))
+    return tuple(modules)
 
 
 def place_modules(
-    folder: bytes, places: Sequence[bytes], modules: Sequence[SentModule], path_of: Callable[[str], bytes]
+    directory: bytes, driver_paths: Sequence[bytes], modules: Sequence[SentModule], path_of: Callable[[str], bytes]
 ) -> tuple[bytes, ...]:
-    """Returns from where this machine imports users' modules, and makes the folders that it needs for that.
+    """Returns the import path for user modules on this machine, creating local copies of directories as needed.
 
     Args:
-        folder: the folders come here.
-        places: those of the driver.
-        modules: that the driver has sent.
-        path_of: returns the path of a blob, which is here.
+        directory: where the copies are created.
+        driver_paths: the driver's import path.
+        modules: the modules that the driver sent.
+        path_of: returns the local path of a blob. All blobs must have been downloaded.
     """
-    by_place: dict[bytes, list[SentModule]] = {}
+    by_import_path: dict[bytes, list[SentModule]] = {}
     for module in modules:
-        by_place.setdefault(module.place, []).append(module)
-    found = []
-    for place in places:
-        some = by_place.get(place.rstrip(b"/"))
-        if some is not None and not all(module.is_here for module in some):
-            found.append(_copied(folder, place, some, path_of))
-        elif os.path.exists(place):
-            found.append(place)
-    own = [os.fsencode(os.path.abspath(place)) for place in sys.path]
-    return tuple(dict.fromkeys([*found, *own]))
+        by_import_path.setdefault(module.place, []).append(module)
+    import_paths = []
+    for import_path in driver_paths:
+        path_modules = by_import_path.get(import_path.rstrip(b"/"))
+        if path_modules is not None and not all(module.is_here for module in path_modules):
+            import_paths.append(_copied(directory, import_path, path_modules, path_of))
+        elif os.path.exists(import_path):
+            import_paths.append(import_path)
+    local_paths = [os.fsencode(os.path.abspath(import_path)) for import_path in sys.path]
+    return tuple(dict.fromkeys([*import_paths, *local_paths]))
 
 
 def as_on_driver(traceback: str) -> str:
-    """Returns a traceback with the driver's own paths of modules that it has sent."""
+    """Returns a traceback in which the paths of copied modules are replaced by their paths on the driver."""
     return _SENT.sub('File "/', traceback)
 
 
-def _copied(folder: bytes, place: bytes, modules: Sequence[SentModule], path_of: Callable[[str], bytes]) -> bytes:
-    """Returns a folder with these files alone.
+def _copied(
+    directory: bytes, driver_path: bytes, modules: Sequence[SentModule], path_of: Callable[[str], bytes]
+) -> bytes:
+    """Creates a directory that contains only the given modules, and returns its path.
 
-    A part of its path stands for what is in it. What follows is the driver's path, for :func:`as_on_driver`.
+    The path is ``directory/modules-HASH/driver_path``. The hash identifies the contents, and the suffix lets
+    :func:`as_on_driver` recover the driver's path.
     """
     content = msgspec.msgpack.encode([(module.name, module.blob) for module in modules])
-    root = os.path.join(folder, b"modules-" + hashlib.sha256(content).hexdigest().encode())
-    target = os.path.normpath(os.path.join(root, place.lstrip(b"/")))
+    root = os.path.join(directory, b"modules-" + hashlib.sha256(content).hexdigest().encode())
+    target = os.path.normpath(os.path.join(root, driver_path.lstrip(b"/")))
     if not (target + b"/").startswith(root + b"/"):
-        raise ProtocolError(f"modules outside of their folder: {shown(place)}")
+        raise ProtocolError(
+            f"the driver sent an import path that points outside of the module directory: {shown(driver_path)}"
+        )
     with writing(target):
         for module in modules:
             path = os.path.normpath(os.path.join(target, module.name))
             if not path.startswith(target + b"/"):
-                raise ProtocolError(f"a module outside of its folder: {shown(module.name)}")
+                raise ProtocolError(
+                    f"the driver sent a module path that points outside of its directory: {shown(module.name)}"
+                )
             os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
             with contextlib.suppress(FileExistsError):
                 link_or_copy(path_of(module.blob), path)

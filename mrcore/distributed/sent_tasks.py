@@ -1,10 +1,10 @@
-"""What a driver sends to workers on other machines for the tasks of a step.
+"""The encoding of the tasks that a driver sends to workers on other machines.
 
-Each task has its spec, which is that of a task on the driver's machine. What all tasks of the step share is on a
-*context*: which blobs the files of the driver are in, what the input files looked like, and the long values of the
-specs. The coordinator passes both on, and looks into neither.
+Each task has the same spec that it would have on the driver's machine. Data shared by all tasks of a step is in a
+*context*: the blobs that hold the driver's files, the metadata of the input files, and the large values of the specs.
+The coordinator forwards specs and contexts without decoding them.
 
-The tasks of a step are in one blob, from which a coordinator reads one after the other::
+The tasks of a step are stored in one blob, from which the coordinator reads them individually::
 
     tasks := count:u64 offset:u64*(count + 1) task*          little-endian; offsets from the beginning of the blob
     task  := a SentTask in msgpack
@@ -35,7 +35,7 @@ _TWO = struct.Struct("<QQ")
 
 
 class SentFile(msgspec.Struct, frozen=True, array_like=True):
-    """A file that the driver wrote, and that specs name."""
+    """A file that the driver wrote and that task specs refer to by name."""
 
     name: bytes
     blob: str
@@ -43,16 +43,18 @@ class SentFile(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SentInput(msgspec.Struct, frozen=True, array_like=True):
-    """An input file of the job, as the driver has seen it.
+    """An input file of the job, as the driver saw it.
 
     Attributes:
-        path: as in spans.
-        place: an absolute path, under which workers look for it.
-        size, mtime_ns: by which they know that it is the same.
-        blob: has the file, if the driver has sent it; else empty.
-        remote: under which path a worker can read it from the machine that has it; empty: it is on no worker's disk
-            alone (:meth:`mrcore.storage.inputs.remote_files.RemoteFile.reference`).
-        checksum: of samples of its bytes, by which workers know it when it has grown; None: it may not grow.
+        path: the path used in spans.
+        place: the absolute path at which workers look for the file.
+        size, mtime_ns: let a worker check that it sees the same file.
+        blob: the blob with the contents if the driver uploaded the file, otherwise empty.
+        remote: a reference for reading the file from the machine that stores it
+            (:meth:`mrcore.storage.inputs.remote_files.RemoteFile.reference`). Empty unless the file exists only on a
+            worker's disk.
+        checksum: a checksum of sampled bytes, by which workers recognize the file after it has grown. None if the file
+            must not grow.
     """
 
     path: bytes
@@ -65,16 +67,17 @@ class SentInput(msgspec.Struct, frozen=True, array_like=True):
 
 
 class StepContext(msgspec.Struct, frozen=True):
-    """What the tasks of a step share.
+    """The data shared by all tasks of a step.
 
     Attributes:
-        job: the name of the driver's job, with which the names of all its steps begin.
-        host: of the driver.
-        folder: of the driver, where workers that see it put the outputs of the tasks; None: outputs stay with them.
-        trace: of the job, if it has one.
-        attachments: the blob with the job's variables and data files, and its size.
-        values: to which the specs refer (:mod:`mrcore.distributed.shared_values`).
-        sources: the unwritten blob with the job's sources of messages, and its size.
+        job: the name of the driver's job, which is the prefix of all its step names.
+        host: the driver's host name.
+        folder: the driver's directory, into which workers that can access it write task outputs. If None, outputs stay
+            on the workers.
+        trace: the job's trace context, if any.
+        attachments: the name and size of the blob with the job's variables and data files.
+        values: the large values that the specs refer to (:mod:`mrcore.distributed.shared_values`).
+        sources: the name and size of the memory-only blob with the job's message sources.
     """
 
     job: str
@@ -90,14 +93,14 @@ class StepContext(msgspec.Struct, frozen=True):
 
 
 class SentTask(msgspec.Struct, frozen=True, array_like=True):
-    """A task.
+    """A task as it is sent to a worker.
 
     Attributes:
-        context: the blob with the context, and its size.
-        spec: see :func:`mrcore.distributed.shared_values.encode_specs`.
-        runs: the step, and the stage in it, whose outputs a reduce task merges; None: it merges none without a name.
-        run_count: how many these are.
-        hedge: whether to ask others for outputs that are late.
+        context: the name and size of the blob with the step's context.
+        spec: the task spec, encoded by :func:`mrcore.distributed.shared_values.encode_specs`.
+        runs: the step and stage whose outputs a reduce task merges. None if the spec names all of the task's inputs.
+        run_count: the number of those outputs.
+        hedge: whether to send a hedged request to another replica when a fetch is slow.
     """
 
     context: tuple[str, int]
@@ -108,7 +111,7 @@ class SentTask(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TaskReference(msgspec.Struct, frozen=True, array_like=True):
-    """Where a task is, instead of the task: in a blob of its step, with this number."""
+    """A pointer that is sent instead of a task: the blob with the step's tasks, and the task's index in it."""
 
     blob: str
     size: int
@@ -121,107 +124,128 @@ _TASK = msgspec.msgpack.Decoder(SentTask)
 
 
 def encode_context(context: StepContext) -> bytes:
-    """Returns the blob with a context."""
+    """Returns the contents of the blob for a step's context."""
     return msgspec.msgpack.encode(context)
 
 
 def decode_context(data: bytes) -> StepContext:
-    """Returns the context in a blob. Raises msgspec.DecodeError if it is none."""
+    """Decodes a step's context from its blob. Raises msgspec.DecodeError if the data is invalid."""
     return _CONTEXT.decode(data)
 
 
 def decode_task(data: bytes) -> SentTask:
-    """Returns the task that :func:`encode_tasks` encoded. Raises msgspec.DecodeError if it is none."""
+    """Decodes one task encoded by :func:`encode_tasks`. Raises msgspec.DecodeError if the data is invalid."""
     return _TASK.decode(data)
 
 
 def encode_reference(blob: str, size: int, number: int) -> bytes:
-    """Returns what stands for a task that its worker finds itself."""
+    """Returns an encoded reference to a task, which the worker resolves by reading the blob itself."""
     return _REFERENCE + msgspec.msgpack.encode(TaskReference(blob, size, number))
 
 
 def decode_reference(spec: bytes) -> TaskReference | None:
-    """Returns where a task is; None: these bytes are the task. Raises msgspec.DecodeError if they are neither."""
+    """Decodes a task reference, or returns None if ``spec`` is the task itself.
+
+    Raises:
+        msgspec.DecodeError: the reference is malformed.
+    """
     if not spec.startswith(_REFERENCE):
         return None
     return msgspec.msgpack.decode(spec[len(_REFERENCE) :], type=TaskReference)
 
 
-def name_here(sent: SentInput) -> bytes:
-    """Returns under which name a job has an input file that has travelled."""
-    return b"input-" + sent.blob.encode()
+def name_here(input_file: SentInput) -> bytes:
+    """Returns the name that an uploaded input file has in the job's directory on a worker."""
+    return b"input-" + input_file.blob.encode()
 
 
-def state_here(sent: SentInput) -> FileState | None:
-    """Returns the state that an input file had on this machine at planning; None if it is not here, or another one."""
+def state_here(input_file: SentInput) -> FileState | None:
+    """Returns the local state of an input file, with the size that it had when the job was planned.
+
+    Returns None if this machine does not have the file, or has a different file at that path.
+    """
     try:
-        status = os.stat(sent.place)
-        is_same = (status.st_size, status.st_mtime_ns) == (sent.size, sent.mtime_ns)
-        if not is_same and sent.checksum is not None and status.st_size >= sent.size:
-            with open_input(sent.place) as fd:
-                is_same = prefix_checksum(fd, sent.size, SAMPLED_BYTES) == sent.checksum
+        status = os.stat(input_file.place)
+        is_same = (status.st_size, status.st_mtime_ns) == (input_file.size, input_file.mtime_ns)
+        if not is_same and input_file.checksum is not None and status.st_size >= input_file.size:
+            with open_input(input_file.place) as fd:
+                is_same = prefix_checksum(fd, input_file.size, SAMPLED_BYTES) == input_file.checksum
     except (OSError, InputError):
         return None
-    return state_of(status)._replace(size=sent.size) if is_same else None
+    return state_of(status)._replace(size=input_file.size) if is_same else None
 
 
-def placed(span: Span, sent: SentInput | None, host: str, folder: bytes, nearer: Callable[[bytes], bytes]) -> Span:
-    """Returns a span with the place of its file on this machine.
+def placed(
+    span: Span,
+    input_file: SentInput | None,
+    driver_host: str,
+    directory: bytes,
+    nearest_reference: Callable[[bytes], bytes],
+) -> Span:
+    """Returns a copy of the span that points to where this machine can read its file.
 
     Args:
-        sent: what the driver has seen of the file; None: it is a pipe that this machine sees.
-        host: of the driver.
-        folder: has files that the driver has sent.
-        nearer: returns a reference to a remote file by which it can be read best from here.
+        input_file: the file as the driver saw it, or None for a pipe that this machine can access.
+        driver_host: the driver's host name, for error messages.
+        directory: contains the files that the driver uploaded.
+        nearest_reference: maps a reference to a remote file to the one that is best to read from this machine.
 
     Raises:
-        InputError: the file is not here, or it is not the one that the driver has seen.
+        InputError: the file is missing on this machine, or differs from the file that the driver saw.
     """
-    if sent is None:
+    if input_file is None:
         return span
-    if (state := state_here(sent)) is not None:
-        return msgspec.structs.replace(span, copy=sent.place, state=state)
-    if sent.remote or sent.blob:
-        copy = nearer(sent.remote) if sent.remote else os.path.join(folder, name_here(sent))
+    if (state := state_here(input_file)) is not None:
+        return msgspec.structs.replace(span, copy=input_file.place, state=state)
+    if input_file.remote or input_file.blob:
+        copy = (
+            nearest_reference(input_file.remote)
+            if input_file.remote
+            else os.path.join(directory, name_here(input_file))
+        )
         return msgspec.structs.replace(span, copy=copy, state=None)
-    raise local_fault(no_such_input(sent, host))
+    raise local_fault(no_such_input(input_file, driver_host))
 
 
 def no_such_input(sent: SentInput, host: str) -> InputError:
-    """Returns the error for an input file that is not on this machine, or not as the driver has seen it on ``host``."""
-    here = os.uname().nodename
-    how = "put it on storage that all machines share"
+    """Returns the error for an input file that is missing here, or differs from the driver's file on ``host``."""
+    local_host = os.uname().nodename
+    remedy = "put it on storage that all machines share"
     try:
         size = os.stat(sent.place).st_size
     except OSError as error:
-        return InputError(f"input is not on all machines: {shown(sent.place)}: {reason(error)} on {here}: {how}")
+        return InputError(
+            f"input is not on all machines: {shown(sent.place)}: {reason(error)} on {local_host}: {remedy}"
+        )
     return InputError(
-        f"input differs between machines: {shown(sent.place)}: {size:,} bytes on {here}, and {sent.size:,} on {host}, "
-        f"or modified at different times: {how}"
+        f"input differs between machines: {shown(sent.place)}: {size:,} bytes on {local_host}, and {sent.size:,} on "
+        f"{host}, or modified at different times: {remedy}"
     )
 
 
 def encode_tasks(tasks: Sequence[SentTask]) -> bytes:
     """Returns the blob with the tasks of a stage."""
     encoded = [msgspec.msgpack.encode(task) for task in tasks]
-    at = _NUMBER.size * (len(tasks) + 2)
-    offsets = [at]
-    for one in encoded:
-        at += len(one)
-        offsets.append(at)
+    offset = _NUMBER.size * (len(tasks) + 2)
+    offsets = [offset]
+    for task_bytes in encoded:
+        offset += len(task_bytes)
+        offsets.append(offset)
     return b"".join([_NUMBER.pack(len(tasks)), struct.pack(f"<{len(offsets)}Q", *offsets), *encoded])
 
 
 def read_task(tasks: bytes | mmap.mmap, number: int) -> bytes:
-    """Returns a task from a blob, in msgpack. Cost: that of its own bytes, however many tasks there are.
+    """Returns one msgpack-encoded task from a blob of tasks, in time independent of the number of tasks.
 
     Raises:
-        CorruptionError: the blob is none of tasks, or has none of this number.
+        CorruptionError: the blob is malformed, or has no task with this number.
     """
-    head = _NUMBER.size
-    places = _NUMBER.size * (number + 1)
-    count = _NUMBER.unpack_from(tasks)[0] if len(tasks) >= head else 0
-    start, stop = _TWO.unpack_from(tasks, places) if 0 <= number < count <= len(tasks) // head - 2 else (0, 0)
+    header_size = _NUMBER.size
+    entry_offset = _NUMBER.size * (number + 1)
+    count = _NUMBER.unpack_from(tasks)[0] if len(tasks) >= header_size else 0
+    start, stop = (
+        _TWO.unpack_from(tasks, entry_offset) if 0 <= number < count <= len(tasks) // header_size - 2 else (0, 0)
+    )
     if not 0 < start < stop <= len(tasks):
-        raise CorruptionError(f"no task {number} among those of a step: submit the job again")
+        raise CorruptionError(f"the step's task list is corrupt or has no task {number}: submit the job again")
     return tasks[start:stop]

@@ -1,13 +1,13 @@
-"""Sends the long values in the specs of a step once, instead of once for each task.
+"""Sends the large values in a step's task specs once per step instead of once per task.
 
-The N tasks of a step often have the same M items: the run files of an earlier step, the column files of a broadcast
-join, or the splitters of a sort. In the driver they share one tuple. Encoded one by one, they would take N * M bytes.
-So every long tuple or byte string goes on the step's context (:mod:`mrcore.distributed.sent_tasks`), and a spec has
-only its index::
+The N tasks of a step often contain the same M items: the run files of an earlier step, the column files of a broadcast
+join, or the splitters of a sort. In the driver they share one tuple, but encoding each spec separately would take N * M
+bytes. Every long tuple or byte string is therefore moved to the step's context (:mod:`mrcore.distributed.sent_tasks`),
+and the spec holds only its index::
 
     reference := a msgpack extension of type 1, whose data is the index as a little-endian u32
 
-This depends on no field's name, so a new field of a spec needs nothing here.
+The encoding does not depend on field names, so adding a field to a spec requires no change here.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import TaskSpec
 
-ITEMS_MAX = 8  # of a tuple that stays in its spec
-_BYTES_MAX = 512  # of a byte string that stays
+ITEMS_MAX = 8  # the longest tuple that stays inline in a spec
+_BYTES_MAX = 512  # the longest byte string that stays inline
 _DEPTH_MAX = 8  # only expressions are nested deeper, and they may be too deep for recursion
 _REFERENCE = 1
 _INDEX_BYTES = 4
 
 
 def encode_specs(specs: Sequence[TaskSpec]) -> tuple[list[bytes], tuple[bytes, ...]]:
-    """Returns each spec in msgpack, and the long values to which they refer, each once and also in msgpack.
+    """Returns the msgpack-encoded specs, and the distinct large values that they refer to, also in msgpack.
 
-    Cost: an object that several specs share is visited once.
+    An object that several specs share is visited only once.
     """
     table = _ValueTable()
     encoded = [msgspec.msgpack.encode(table.with_references(spec, 0)) for spec in specs]
@@ -43,7 +43,7 @@ def decode_with_values(spec: bytes, values: Sequence[bytes]) -> TaskSpec:
     """Returns a spec that :func:`encode_specs` has encoded.
 
     Raises:
-        msgspec.DecodeError, IndexError: the bytes are no spec, or one of another step.
+        msgspec.DecodeError, IndexError: the bytes are not a spec, or the spec belongs to another step.
     """
 
     def resolve(code: int, index: memoryview) -> msgspec.Raw:
@@ -54,14 +54,14 @@ def decode_with_values(spec: bytes, values: Sequence[bytes]) -> TaskSpec:
 
 
 class _ValueTable:
-    """Numbers the long values of some specs. These must outlive it, because it knows their objects by ``id``."""
+    """Assigns indexes to the large values in specs. It caches by ``id``, so the specs must outlive the table."""
 
     def __init__(self) -> None:
         self.indexes: dict[bytes, int] = {}  # by encoded value
         self._replacements: dict[int, object] = {}
 
     def with_references(self, value: object, depth: int) -> object:
-        """Returns what to encode in place of a value."""
+        """Returns ``value`` with each long tuple or byte string in it replaced by a reference into this table."""
         if not isinstance(value, tuple | bytes | msgspec.Struct) or depth > _DEPTH_MAX:
             return value
         if id(value) not in self._replacements:

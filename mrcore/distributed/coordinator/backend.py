@@ -1,7 +1,7 @@
 """The backend of a coordinator: its log, the blobs that its successor needs, and the listener for its peers.
 
-:class:`FileBackend` is a directory on one machine. :class:`mrcore.distributed.raft.raft_backend.RaftBackend` is for
-several coordinators, of which one leads.
+:class:`FileBackend` uses a directory on one machine. :class:`mrcore.distributed.raft.raft_backend.RaftBackend`
+replicates the state across several coordinators, one of which is the leader.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ if TYPE_CHECKING:
 
 
 class CoordinatorBackend(Protocol):
-    """A coordinator's backend. All calls are made on the thread of the coordinator's loop, but the constructor's.
+    """A coordinator's storage and listener. After construction, it is used only on the event loop thread.
 
     Attributes:
-        blobs: what drivers have sent for their tasks.
-        secret: the same for all coordinators of a cluster; the keys of jobs are made from it.
-        addresses: where others connect.
-        safe: for people, what must hold so that nothing is lost that is done.
+        blobs: the blobs that drivers have uploaded for their tasks.
+        secret: the secret from which job keys are derived. All coordinators of a cluster share it.
+        addresses: the addresses that peers connect to.
+        safe: a human-readable condition under which completed work is not lost.
     """
 
     blobs: BlobStore
@@ -50,26 +50,26 @@ class CoordinatorBackend(Protocol):
         """Returns the coordinator's log.
 
         Raises:
-            MrcoreError: it cannot be opened.
+            MrcoreError: the log cannot be opened.
         """
         ...
 
     def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
-        """Has ``admit`` take the connections of all who prove that they may come, on the thread of ``loop``.
+        """Starts listening, and calls ``admit`` on the thread of ``loop`` with each authenticated connection.
 
         Raises:
-            MrcoreError: the system does not let it listen.
+            MrcoreError: an address cannot be bound.
         """
         ...
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when the next coordinator will have these blobs, which are here."""
+        """Replicates a step's local blobs, and calls back once any successor is certain to find them."""
         ...
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
-        """Calls ``told`` when it is sure that no later coordinator had begun before this call.
+        """Calls back once it is certain that no newer coordinator had taken over before this call.
 
-        It gets what there is to say of the coordinators that have the log; None: this one is alone.
+        The callback receives the status of the replicated log, or None for a standalone coordinator.
         """
         ...
 
@@ -78,12 +78,12 @@ class CoordinatorBackend(Protocol):
         ...
 
     def leave(self) -> None:
-        """Releases the backend, when the coordinator's log is closed and its thread has ended."""
+        """Releases the backend. Called after the coordinator's log is closed and its thread has ended."""
         ...
 
 
 class LoopListener(Listener):
-    """The listener of a coordinator, which adds itself to a loop: :class:`mrcore.net.event_loop.LoopClient`."""
+    """A coordinator's listener, which registers itself as a :class:`mrcore.net.event_loop.LoopClient`."""
 
     def __init__(
         self,
@@ -105,21 +105,21 @@ class LoopListener(Listener):
         self.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
-        """Stops listening when the thread ends, so that nobody waits for an answer."""
+        """Stops listening when the loop thread ends, so that peers do not wait for a reply."""
         self.close()
 
 
 class FileBackend:
-    """The directory of a coordinator that is alone.
+    """The backend of a standalone coordinator, which keeps its state in a local directory.
 
     Args:
-        folder: the directory.
+        folder: the state directory.
         addresses: where to listen.
-        tokens: has those of workers and of drivers.
-        note: takes lines for the log.
+        tokens: supplies the tokens that authenticate workers and drivers.
+        note: writes a line to the log.
 
     Raises:
-        UsageError: another coordinator has the directory, or it has another log.
+        UsageError: another coordinator is using the directory, or it contains another kind of log.
     """
 
     safe = "while the disk of the coordinator lasts"
@@ -145,34 +145,34 @@ class FileBackend:
         return log
 
     def _take_marks(self, log: FileLog) -> None:
-        """Writes into the log what mrcore 0.7 had in folders: which jobs wait for a driver."""
-        folder = os.path.join(self._folder, b"detached")
-        if not os.path.isdir(folder):
+        """Moves the list of detached jobs, which mrcore 0.7 kept in a directory, into the journal."""
+        directory = os.path.join(self._folder, b"detached")
+        if not os.path.isdir(directory):
             return
-        left = [DriverLeft(os.fsdecode(name), waits=True) for name in sorted(os.listdir(folder))]
-        log.append(map(encode_record, left))
-        for record in left:
+        records = [DriverLeft(os.fsdecode(name), waits=True) for name in sorted(os.listdir(directory))]
+        log.append(map(encode_record, records))
+        for record in records:
             log.ledger.apply(record)
-        shutil.rmtree(folder)
+        shutil.rmtree(directory)
 
     def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
-        """Listens."""
+        """Starts listening, and calls ``admit`` with each authenticated connection."""
         self._listener = LoopListener(self._folder, self._wanted, self._tokens, loop, admit, self._note)
         self.addresses = self._listener.addresses
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """The next coordinator has this disk."""
+        """Calls back immediately, because a successor reads the blobs from the same disk."""
         told()
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
-        """There is no other coordinator, because this one has the lock."""
+        """Calls back immediately, because the directory lock excludes any other coordinator."""
         told(None)
 
     def stop_listening(self) -> None:
-        """Listens no more."""
+        """Stops accepting connections."""
         if self._listener is not None:
             self._listener.close()
 
     def leave(self) -> None:
-        """Lets another coordinator have the directory."""
+        """Unlocks the state directory."""
         self._state.release()

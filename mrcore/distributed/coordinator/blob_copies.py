@@ -1,8 +1,8 @@
-"""Copies of what drivers have sent for their tasks, on several coordinators, so that the next leader has them.
+"""Replicates the blobs that drivers upload across coordinators, so that the next leader has them.
 
-The leader offers the blobs of a step to all others before the step is in the log, and waits until a quorum has them. A
-new leader that lacks some gets them from the others before it begins: the quorum that has the blobs and the quorum that
-votes have a coordinator in common.
+Before it logs a step, the leader offers the step's blobs to all followers and waits until a quorum has them. A new
+leader downloads any missing blobs from its peers before it starts. This is always possible, because the quorum that
+stored the blobs and the quorum that elected the leader have a coordinator in common.
 """
 
 from __future__ import annotations
@@ -28,25 +28,25 @@ if TYPE_CHECKING:
 Copying = OfferBlobs | HaveBlobs | AskPiece | BlobPiece
 AGAIN_S = 5.0
 OFFERED_MAX = 100
-"""Steps whose blobs stay here before the log has them."""
+"""The maximum number of offered steps whose blobs stay pinned while the step is not in the log yet."""
 
 
 class _Offer(NamedTuple):
     """Blobs of a step that a quorum does not have yet."""
 
     message: OfferBlobs
-    have: dict[str, None]  # the coordinators that have them
+    have: dict[str, None]  # the peers that have acknowledged the blobs
     told: Callable[[], None]
 
 
 class BlobCopies:
-    """See the module. All calls are made on one thread.
+    """Replicates blobs between this coordinator and its peers. All calls must come from one thread.
 
     Args:
-        store: of this coordinator.
-        others: names of the other ones.
-        send: sends one of them a message, or drops it.
-        note: takes a line for the log.
+        store: this coordinator's blob store.
+        others: the names of the other coordinators.
+        send: sends a message to the named coordinator. It may drop the message.
+        note: writes a line to the log.
     """
 
     def __init__(
@@ -59,7 +59,7 @@ class BlobCopies:
         self._pullers: dict[str, BlobPuller] = {}
         self._offers: dict[str, _Offer] = {}
         self._said = time.monotonic()
-        self._offered: dict[str, None] = {}  # steps whose blobs another one has offered
+        self._offered: dict[str, None] = {}  # steps whose blobs a peer has offered, oldest first
 
     def _puller(self, name: str) -> BlobPuller:
         if name not in self._pullers:
@@ -67,12 +67,12 @@ class BlobCopies:
         return self._pullers[name]
 
     def leave(self, name: str) -> None:
-        """Forgets somebody who is gone, and what was to come from him."""
+        """Forgets a peer that has left, and cancels the downloads from it."""
         if (puller := self._pullers.pop(name, None)) is not None:
             puller.close()
 
     def take(self, name: str, message: Copying) -> None:
-        """Takes what another coordinator says."""
+        """Handles a message from the named coordinator."""
         match message:
             case OfferBlobs():
                 self._take_offer(name, message)
@@ -85,7 +85,7 @@ class BlobCopies:
                 self._puller(name).take(message)
 
     def met(self, name: str) -> None:
-        """Says again what may have been lost, because there is a new connection."""
+        """Resends pending requests and offers on a new connection to a peer, because they may have been lost."""
         self._puller(name).restart()
         for offer in self._offers.values():
             self._send(name, offer.message)
@@ -93,41 +93,42 @@ class BlobCopies:
     # ---- the leader -----------------------------------------------------------------------------------
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when a quorum has the blobs of a step. This coordinator has them."""
-        message = OfferBlobs(step, tuple([OfferedBlob(one.name, one.size) for one in blobs]))
+        """Offers a step's local blobs to all peers, and calls back once a quorum has them."""
+        message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
         self._offers[step] = _Offer(message, {}, told)
         self._count(step)
         for name in self._others:
             self._send(name, message)
 
     def _count(self, step: str) -> None:
+        """Completes the step's offer if a majority, counting this coordinator, has its blobs."""
         if 1 + len(self._offers[step].have) > (1 + len(self._others)) // 2:
             self._offers.pop(step).told()
 
     def fetch(self, blobs: Iterable[TaskBlob], told: Callable[[], None]) -> None:
-        """Gets blobs that this coordinator lacks from any of the others. Calls ``told`` when it has them all."""
-        missing = {one.name: one.size for one in blobs if one.name not in self._store}
+        """Downloads the blobs that are missing here from any peer, and calls back once all are present."""
+        missing = {blob.name: blob.size for blob in blobs if blob.name not in self._store}
         if not missing:
             return told()
-        left = dict.fromkeys(missing)
+        remaining = dict.fromkeys(missing)
 
         def arrived(name: str, error: MrcoreError | None) -> None:
-            if error is None and name in left:
-                del left[name]
-                if not left:
+            if error is None and name in remaining:
+                del remaining[name]
+                if not remaining:
                     told()
 
         for name, size in missing.items():
-            for other in self._others:
-                self._puller(other).want(name, size, lambda error, name=name: arrived(name, error))  # type: ignore[misc]
+            for peer in self._others:
+                self._puller(peer).want(name, size, lambda error, name=name: arrived(name, error))  # type: ignore[misc]
         return None
 
     def forget(self) -> None:
-        """Leaves what is not done, because another coordinator leads."""
+        """Drops the pending offers, because another coordinator has become the leader."""
         self._offers.clear()
 
     def repeat(self) -> None:
-        """Offers again what was not taken for a while: somebody had no room."""
+        """Periodically resends offers to peers that have not acknowledged them, for example because of a full disk."""
         now = time.monotonic()
         if now - self._said >= AGAIN_S:
             self._said = now
@@ -136,38 +137,38 @@ class BlobCopies:
                     if name not in offer.have:
                         self._send(name, offer.message)
 
-    # ---- the others -------------------------------------------------------------------------------------
+    # ---- followers -------------------------------------------------------------------------------------
 
-    def _take_offer(self, name: str, message: OfferBlobs) -> None:
-        """Gets the blobs of a step from the leader, and tells it."""
+    def _take_offer(self, leader: str, message: OfferBlobs) -> None:
+        """Downloads the offered blobs of a step from the leader, and then acknowledges them."""
         self._offered[message.step] = None
         self._store.pin(f"offer of {message.step}", [blob.name for blob in message.blobs])
         if len(self._offered) > OFFERED_MAX:  # by now the log has the step, or its driver has died
             oldest = next(iter(self._offered))
             del self._offered[oldest]
             self._store.unpin(f"offer of {oldest}")
-        left = dict.fromkeys([blob.name for blob in message.blobs])
+        remaining = dict.fromkeys([blob.name for blob in message.blobs])
 
         def arrived(blob: str, error: MrcoreError | None) -> None:
             if error is not None:  # the leader offers it again
-                self._note(f"cannot keep the files of step {message.step}, which may have to wait: {error}")
+                self._note(f"cannot store the files of step {message.step}, which may delay the step: {error}")
                 return
-            left.pop(blob, None)
-            if not left:
-                self._send(name, HaveBlobs(message.step))
+            remaining.pop(blob, None)
+            if not remaining:
+                self._send(leader, HaveBlobs(message.step))
 
         for blob in message.blobs:
-            self._puller(name).want(blob.name, blob.size, lambda error, blob=blob.name: arrived(blob, error))  # type: ignore[misc]
+            self._puller(leader).want(blob.name, blob.size, lambda error, blob=blob.name: arrived(blob, error))  # type: ignore[misc]
 
     def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
-        """Hears that a step is in the log; gets those of its blobs that are not here."""
+        """Unpins the offer of a step that is now in the log, and downloads any of its blobs that are missing."""
         if step in self._offered:
             del self._offered[step]
             self._store.unpin(f"offer of {step}")
         self.fetch(blobs, lambda: None)
 
     def close(self) -> None:
-        """Leaves no unfinished file."""
+        """Cancels all downloads and deletes their partial files."""
         for puller in self._pullers.values():
             with contextlib.suppress(MrcoreError):
                 puller.close()

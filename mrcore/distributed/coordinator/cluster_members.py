@@ -1,6 +1,7 @@
-"""The coordinator among the members of its cluster: it makes workers known to each other, and looks after the ring.
+"""The coordinator's part in gossip membership: it introduces workers to each other and maintains the ring.
 
-Its data port is the one below that on which it listens, and has no files. While it is gone, the others go on.
+The coordinator gossips on a data port that serves no files. Its number is one below the coordinator's listening port.
+The workers continue to gossip while the coordinator is down.
 """
 
 from __future__ import annotations
@@ -44,22 +45,22 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
     from mrcore.transfer.segment_server import SegmentServer
 
-WELCOME_S = 1.0  # how often a worker is spoken to that does not answer
-AGAIN_S = 60.0  # after the data port could not be opened
+WELCOME_S = 1.0  # the interval between greetings to a worker that does not respond
+AGAIN_S = 60.0  # the retry delay after the data port failed to open
 DATASET = "cluster:"
 Question = AskHolders | AskMembers | AskRing
 View = HoldersView | MembersView | RingView
 
 
 class ClusterMembers:
-    """See the module. All calls are made on the thread of the loop.
+    """Runs the coordinator's membership node. All calls must come from the event loop thread.
 
     Args:
-        server: the coordinator's process.
-        folder: its state directory, with its certificate.
-        tokens: has the join tokens.
-        secret: keys are made from it.
-        advertised: where workers reach its data port, if that is not where the coordinator listens.
+        server: the coordinator's server.
+        folder: the state directory, which contains the TLS certificate.
+        tokens: supplies the join tokens.
+        secret: the cluster secret, from which the membership keys are derived.
+        advertised: the addresses at which workers reach the data port, if they differ from the listening addresses.
     """
 
     def __init__(
@@ -80,50 +81,57 @@ class ClusterMembers:
         self._next_try = 0.0
         self._is_opening = False
         self._is_closed = False
-        self._addresses: tuple[str, ...] = ()  # that the node has told the others
+        self._addresses: tuple[str, ...] = ()  # the addresses that the node has advertised
         self._vouched: set[str] = set()
-        self._welcomed: dict[str, float] = {}  # workers that are not known to be here, and when they were spoken to
+        self._welcomed: dict[str, float] = {}  # the time of the last greeting to each worker not known to be alive
 
     def look(self) -> None:
-        """Makes workers known that have come, and those that nobody can dial."""
-        ends = {name: end for name, end in self._server.ends.items() if end.is_alive}
+        """Brings the membership up to date with the connected workers. Called on every tick.
+
+        Starts the node once there is a worker, distributes changed keys, introduces new workers, and stops vouching for
+        workers that have disconnected.
+        """
+        workers = {name: worker for name, worker in self._server.ends.items() if worker.is_alive}
         now = time.monotonic()
         is_outdated = self._server.public_host and not self._advertised and are_loopback(self._addresses)
-        if self.node is not None and is_outdated:  # it began while all workers were on this machine
+        if self.node is not None and is_outdated:  # the node started while all workers were on this machine
             self._end_node()
         if (node := self.node) is None:
-            if ends and now >= self._next_try and not self._is_opening:
-                self._open(next((end.addresses for end in ends.values() if end.addresses), ()))
+            if workers and now >= self._next_try and not self._is_opening:
+                self._open(next((worker.addresses for worker in workers.values() if worker.addresses), ()))
             return
         keys = tuple([key_of_members(self._secret, token) for token in self._tokens.of_members()][:KEYS_MAX])
         if keys != node.keys:
             node.learn_keys(keys)
             self._welcomed.clear()
-            for name in ends:
+            for name in workers:
                 self._server.coordinator.say(name, MemberKeys(keys))
-        for name, end in ends.items():
+        for name, worker in workers.items():
             if not node.is_alive(name) and now - self._welcomed.get(name, 0.0) >= WELCOME_S:
                 self._welcomed[name] = now
-                self._welcome(node, name, end.addresses)
-        for name in sorted(self._vouched - set(ends)):
+                self._welcome(node, name, worker.addresses)
+        for name in sorted(self._vouched - set(workers)):
             self._vouched.remove(name)
             node.renounce(name)
-        self._welcomed = {name: then for name, then in self._welcomed.items() if name in ends}
+        self._welcomed = {name: greeted_at for name, greeted_at in self._welcomed.items() if name in workers}
 
     def _welcome(self, node: MemberNode, name: str, addresses: tuple[str, ...]) -> None:
-        """Gives a worker the keys, and speaks to it. Both may be too early, and then happen again."""
+        """Sends a worker the membership keys and a greeting, or vouches for it if it has no data port.
+
+        The worker may not be ready for either message yet, so the caller retries.
+        """
         if not addresses:
             node.vouch(name)
             self._vouched.add(name)
             return
         self._server.coordinator.say(name, MemberKeys(node.keys))
-        with contextlib.suppress(UsageError):  # it takes no part either, and says so in its own log
+        with contextlib.suppress(UsageError):  # the worker cannot join either, and logs that itself
             node.greet(addresses)
 
-    # ---- its data port ----------------------------------------------------------------------------------
+    # ---- the data port ----------------------------------------------------------------------------------
 
     def _open(self, towards: tuple[str, ...]) -> None:
-        """Opens the data port, on a thread of its own, because names may have to be looked up."""
+        """Opens the data port and starts the node. Uses a separate thread, because DNS lookups may block."""
 
         def run() -> None:
             ports: list[SegmentServer] = []
@@ -136,30 +144,36 @@ class ClusterMembers:
         self._is_opening = True
         try:
             threading.Thread(target=run, name="mrcore-members", daemon=True).start()
-        except RuntimeError as error:  # the system has no room for a thread
+        except RuntimeError as error:  # the system cannot start another thread
             self._fail([], MrcoreError(str(error)))
 
-    def _listen(self, towards: tuple[str, ...], ports: list[SegmentServer]) -> tuple[str, ...]:
-        """Listens beside each address of the coordinator; returns where workers reach that."""
-        found = []
-        for place in self._server.addresses:
-            endpoint = resolve(parse_addresses(place, 0)[0])[0]
+    def _listen(self, worker_addresses: tuple[str, ...], ports: list[SegmentServer]) -> tuple[str, ...]:
+        """Opens a data port for each listening address, and returns the addresses to advertise to workers.
+
+        Args:
+            worker_addresses: a worker's addresses, used to choose the local interface for a wildcard address.
+            ports: receives the opened ports, so that the caller can close them after an error.
+        """
+        addresses = []
+        for listen_address in self._server.addresses:
+            endpoint = resolve(parse_addresses(listen_address, 0)[0])[0]
             host = endpoint.place[0]
             number = endpoint.place[1] - 1
             try:
                 port, number = open_data_port(self._folder, endpoint.family, host, number)
-            except MrcoreError:  # it is another program's
+            except MrcoreError:  # another program uses the port
                 port, number = open_data_port(self._folder, endpoint.family, host, 0)
                 self._server.note(f"membership uses port {number}, because port {endpoint.place[1] - 1} is in use")
             ports.append(port)
             if host in ("0.0.0.0", "::") and self._server.public_host:
                 host = self._server.public_host
-            elif host in ("0.0.0.0", "::") and towards:
-                host = own_host(resolve(parse_addresses(towards[0].removeprefix(PLAIN), 0)[0])[0])
-            found.append(str(Address(host, number)))
-        return tuple(map(str, self._advertised)) or tuple(found)
+            elif host in ("0.0.0.0", "::") and worker_addresses:
+                host = own_host(resolve(parse_addresses(worker_addresses[0].removeprefix(PLAIN), 0)[0])[0])
+            addresses.append(str(Address(host, number)))
+        return tuple(map(str, self._advertised)) or tuple(addresses)
 
     def _fail(self, ports: list[SegmentServer], error: MrcoreError) -> None:
+        """Closes the ports after a failed start, logs the error, and schedules a retry."""
         for port in ports:
             port.close()
         self._is_opening = False
@@ -167,6 +181,7 @@ class ClusterMembers:
         self._server.note(f"membership has not started yet: {error}")
 
     def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
+        """Starts the membership node on the opened ports, unless this object was closed in the meantime."""
         host = socket.gethostname()
         self._is_opening = False
         self._ports = ports
@@ -174,8 +189,8 @@ class ClusterMembers:
         if self._is_closed:
             return self.close()
         try:
-            me = Self(f"{COORDINATOR}{host[:40]}", host, addresses)
-            self.node = MemberNode(self._server.loop, me, ports, self._server.note)
+            identity = Self(f"{COORDINATOR}{host[:40]}", host, addresses)
+            self.node = MemberNode(self._server.loop, identity, ports, self._server.note)
         except MrcoreError as error:
             self._fail(ports, error)
         return None
@@ -193,27 +208,27 @@ class ClusterMembers:
         self.node = None
         self._ports = []
 
-    # ---- questions of drivers -------------------------------------------------------------------------
+    # ---- queries from drivers -------------------------------------------------------------------------
 
     def answer(self, question: Question, say: Callable[[View], None]) -> None:
-        """Answers a driver, as soon as the ring has."""
+        """Answers a driver's query about members, the ring or the holders of a key, possibly asynchronously."""
         node = self.node
         match question:
             case AskMembers():
-                say(MembersView(() if node is None else tuple([_seen(node, one) for one in node.members])))
+                say(MembersView(() if node is None else tuple([_seen(node, member) for member in node.members])))
             case AskRing():
                 _Survey(node, say)
             case AskHolders():
-                place = place_of(entry_for(question.key).encode())
-                known = _known_holders(self._server, question.key)
+                ring_position = place_of(entry_for(question.key).encode())
+                holders = _known_holders(self._server, question.key)
                 if node is None:
-                    say(HoldersView(place, "", (), 0, 0, known))
+                    say(HoldersView(ring_position, "", (), 0, 0, holders))
                 else:
-                    node.ring.look_up(place, lambda end: say(_held(end, known)))
+                    node.ring.look_up(ring_position, lambda lookup: say(_held(lookup, holders)))
 
 
 class _Survey:
-    """Asks all members of the ring for their neighbours."""
+    """Asks every ring member for its neighbours, and replies with a view of the ring once all queries have ended."""
 
     def __init__(self, node: MemberNode | None, say: Callable[[View], None]) -> None:
         self._node = node
@@ -223,40 +238,40 @@ class _Survey:
         if not self._left:
             self._tell()
 
-    def _take(self, end: EndVisit) -> None:
-        self._ends.append(end)
+    def _take(self, visit: EndVisit) -> None:
+        self._ends.append(visit)
         self._left -= 1
         if not self._left:
             self._tell()
 
     def _tell(self) -> None:
-        ends = sorted(self._ends, key=lambda end: end.member.id)
+        visits = sorted(self._ends, key=lambda visit: visit.member.id)
         seats = [
             SeenSeat(
-                end.member.id,
-                end.member.host,
-                "" if end.predecessor is None else end.predecessor.host,
-                tuple([one.host or "?" for one in end.successors]),
+                visit.member.id,
+                visit.member.host,
+                "" if visit.predecessor is None else visit.predecessor.host,
+                tuple([successor.host or "?" for successor in visit.successors]),
             )
-            for end in ends
+            for visit in visits
         ]
-        hosts = 0 if self._node is None else len({one.host: None for one in self._node.workers.values()})
-        self._say(RingView(hosts, CONFIG.hosts + 1, tuple(seats), _fault(ends)))
+        hosts = 0 if self._node is None else len({worker.host: None for worker in self._node.workers.values()})
+        self._say(RingView(hosts, CONFIG.hosts + 1, tuple(seats), _fault(visits)))
 
 
-def _fault(ends: list[EndVisit]) -> str:
-    """Returns what is wrong with a ring; empty: each member knows the next one, and the one before."""
-    for index, end in enumerate(ends):
-        if end.predecessor is None:
-            return f"{end.member.host} does not answer"
-        behind = ends[(index + 1) % len(ends)].member
-        if end.successors[0] != behind or end.predecessor != ends[index - 1].member:
-            return f"{end.member.host} does not know its ring neighbours yet"
+def _fault(visits: list[EndVisit]) -> str:
+    """Describes the first inconsistency in the ring, or returns "" if every member knows both neighbours."""
+    for index, visit in enumerate(visits):
+        if visit.predecessor is None:
+            return f"{visit.member.host} does not answer"
+        successor = visits[(index + 1) % len(visits)].member
+        if visit.successors[0] != successor or visit.predecessor != visits[index - 1].member:
+            return f"{visit.member.host} does not know its ring neighbours yet"
     return ""
 
 
 def _known_holders(server: ClusterServer, key: str) -> dict[str, tuple[str, ...]]:
-    """Returns workers by what they have: outputs by their names, parts of datasets by their numbers.
+    """Returns the workers that hold a task output or a dataset, keyed by output name or part number.
 
     Args:
         key: ``cluster:NAME``, or the name of an output, with or without the attempt.
@@ -264,20 +279,24 @@ def _known_holders(server: ClusterServer, key: str) -> dict[str, tuple[str, ...]
     if key.startswith(DATASET):
         return server.datasets.holders(key.removeprefix(DATASET))
     try:
-        found = server.coordinator.scheduler.committed(parse_task(key))
+        output = server.coordinator.scheduler.committed(parse_task(key))
     except ValueError:
         return {}
-    if found is None or not found.holder:
+    if output is None or not output.holder:
         return {}
-    return {str(found.attempt): (found.holder, *server.coordinator.copies_of(found.attempt, found.holder))}
+    return {str(output.attempt): (output.holder, *server.coordinator.copies_of(output.attempt, output.holder))}
 
 
-def _held(end: EndLookup, known: dict[str, tuple[str, ...]]) -> HoldersView:
-    replicas = tuple(dict.fromkeys(one.host for one in end.successors if one.name))
-    return HoldersView(end.place, "" if end.owner is None else end.owner.host, replicas, end.hops, end.timeouts, known)
+def _held(lookup: EndLookup, holders: dict[str, tuple[str, ...]]) -> HoldersView:
+    """Combines the result of a ring lookup with the holders that the coordinator knows."""
+    replicas = tuple(dict.fromkeys(successor.host for successor in lookup.successors if successor.name))
+    return HoldersView(
+        lookup.place, "" if lookup.owner is None else lookup.owner.host, replicas, lookup.hops, lookup.timeouts, holders
+    )
 
 
 def _seen(node: MemberNode, member: Member) -> SeenMember:
+    """Returns the description of a member that is sent to drivers."""
     status = member.status.name.lower()
     since = node.since.get(member.name, 0.0)
     if not member.address:

@@ -1,13 +1,12 @@
-"""The metrics of a cluster: what its coordinator decides, and what workers count (``docs/operations/observability.md``
-lists them).
+"""Cluster metrics, built from the scheduler's decisions and the workers' counters.
 
-All of them follow from the events and the time that the scheduler gets, and asking for them changes nothing. So
-coordinators that check each other say the same. Counters begin at 0 with each life of the coordinator. No label has a
-value that a worker or a driver has chosen.
+``docs/operations/observability.md`` lists them. They depend only on the events and times that the scheduler receives,
+and reading them has no side effects, so PBFT replicas report identical values. Counters restart at 0 with each
+incarnation of the coordinator. No label value comes from a worker or a driver.
 
-With PBFT, the counters also reset whenever the coordinators begin a new incarnation. The times of the journal and of
-the event loop are local to each coordinator, so there ``mrcore cluster metrics`` omits them. A disk that workers share
-counts once for each of them.
+With PBFT, the counters also reset whenever the coordinators begin a new incarnation. Journal and event loop timings are
+local to each coordinator, so with PBFT ``mrcore cluster metrics`` omits them. A disk that workers share counts once for
+each of them.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.scheduler.records import Record
     from mrcore.wire.cluster_messages import Heartbeat
 
-LOOK_NS = 1_000_000_000  # between two looks for attempts and jobs that have ended without a word
+LOOK_NS = 1_000_000_000  # the interval between scans for attempts and jobs that ended without an event
 PHASES = ("map", "reduce")
 OUTCOMES = ("committed", "failed", "lost", "cancelled", "discarded")
 JOB_OUTCOMES = ("completed", "failed", "cancelled")
@@ -44,53 +43,55 @@ _FAILURES = {FailureClass.CANCELLED: "cancelled", FailureClass.LOST_WORKER: "los
 
 
 class ClusterMetrics:
-    """See the module. The methods ``on_...`` are those of :class:`mrcore.executors.coordinator.observer.Observer`.
+    """Collects the cluster's metrics and formats them for Prometheus.
+
+    The ``on_...`` methods mirror those of :class:`mrcore.executors.coordinator.observer.Observer`.
 
     Attributes:
-        times: of this process, if the coordinator has one of its own.
+        times: the event loop and journal timings, if the coordinator has its own process.
     """
 
     def __init__(self, server: ClusterServer) -> None:
         self._server = server
         self.times = ProcessTimes()
-        self._attempts: dict[tuple[str, AttemptId], int] = {}  # by worker and name, when those that run have begun
-        self._jobs: dict[str, tuple[int, str]] = {}  # when they have begun, and how their last step has ended
-        self._beats: dict[str, Heartbeat] = {}  # the last one of each worker
+        self._attempts: dict[tuple[str, AttemptId], int] = {}  # start times of running attempts, by worker and id
+        self._jobs: dict[str, tuple[int, str]] = {}  # each job's start time and the outcome of its last step
+        self._beats: dict[str, Heartbeat] = {}  # the latest heartbeat of each worker
         self._counts = Counter[str]()
         self._ended = Counter[tuple[str, ...]]()
         self._finished = Counter[str]()
         self._losses = Counter[str]()
         self._input_bytes = 0
         self._next_look_ns = 0
-        self._was_complete = False  # whether the step is that is being ended
+        self._was_complete = False  # whether the step being ended had finished all its tasks
         self._attempt_seconds = Histogram("mrcore_cluster_attempt_seconds", "Duration of attempts.", "phase")
         self._job_seconds = Histogram("mrcore_cluster_job_seconds", "Duration of jobs, from their first step.")
 
-    # ---- what happens -----------------------------------------------------------------------------
+    # ---- recording -----------------------------------------------------------------------------
 
     def on_heartbeat(self, worker: str, beat: Heartbeat) -> None:
-        """Adds what a worker has counted since its last heartbeat."""
+        """Adds the increase in a worker's counters since its last heartbeat. Ignores stale heartbeats."""
         last = self._beats.get(worker)
         if last is not None and (beat.generation, beat.sequence) <= (last.generation, last.sequence):
             return
-        before = last.counts if last is not None and last.generation == beat.generation else {}
+        previous_counts = last.counts if last is not None and last.generation == beat.generation else {}
         self._beats[worker] = type(beat)(beat.generation, beat.sequence, (), 0, counts=beat.counts, disk=beat.disk)
-        for name in _COUNTS if beat.counts != before else ():
-            self._counts[name] += max(0, beat.counts.get(name, 0) - before.get(name, 0))
+        for name in _COUNTS if beat.counts != previous_counts else ():
+            self._counts[name] += max(0, beat.counts.get(name, 0) - previous_counts.get(name, 0))
 
     def disk_of(self, worker: str) -> tuple[int, int] | None:
-        """Returns the bytes of a worker's files, and its room for more; None: it has not said that."""
+        """Returns a worker's used and free disk space in bytes, or None if it has not reported them."""
         beat = self._beats.get(worker)
         return beat.disk if beat is not None and any(beat.disk) else None
 
     def on_event(self, event: events.Event) -> None:
-        """Notes whether a step is done that a driver ends, because the scheduler calls each such step cancelled."""
+        """Records whether a step that its driver ends was complete, since the scheduler calls it cancelled anyway."""
         if isinstance(event, events.JobCancelled):
             step = self._server.coordinator.scheduler.ledger.jobs.get(event.job)
             self._was_complete = step is not None and not step.outcome and min(step.stages[-1].attempts, default=0) >= 0
 
     def on_answered(self, event: events.Event, made: Sequence[actions.Action], now_ns: int) -> None:
-        """Counts what the scheduler has decided."""
+        """Updates the metrics from an event and the actions with which the scheduler responded."""
         is_committed = False
         for action in made:
             if isinstance(action, actions.StartAttempt):
@@ -107,6 +108,7 @@ class ClusterMetrics:
             self._look(now_ns)
 
     def _count_record(self, record: Record, event: events.Event, now_ns: int) -> None:
+        """Updates the input, lost output and job metrics from a journal record."""
         match record:
             case AttemptCommitted():
                 step = self._server.coordinator.scheduler.ledger.jobs.get(record.job)
@@ -116,18 +118,19 @@ class ClusterMetrics:
                 self._losses[event.reason.value if isinstance(event, events.FetchFailed) else "worker_lost"] += 1
             case JobAdmitted():
                 self._jobs.setdefault(job_of_step(record.job), (now_ns, "cancelled"))
-            case JobEnded() if (known := self._jobs.get(job_of_step(record.job))) and known[1] != "failed":
+            case JobEnded() if (job_state := self._jobs.get(job_of_step(record.job))) and job_state[1] != "failed":
                 is_done = record.outcome == "succeeded" or self._was_complete
                 outcome = "failed" if record.outcome == "failed" else "completed" if is_done else "cancelled"
-                self._jobs[job_of_step(record.job)] = known[0], outcome
+                self._jobs[job_of_step(record.job)] = job_state[0], outcome
 
     def _end_attempt(self, worker: str, attempt: AttemptId, outcome: str, now_ns: int) -> None:
-        """Counts an attempt, unless it has ended before, or goes on."""
+        """Records the outcome and duration of an attempt, unless it was already counted or is still running."""
         if (worker, attempt) in self._attempts and not self._server.coordinator.scheduler.has(worker, attempt):
             self._ended[_phase_of(attempt), outcome] += 1
             self._attempt_seconds.observe((now_ns - self._attempts.pop((worker, attempt))) / 1e9, _phase_of(attempt))
 
     def _look(self, now_ns: int) -> None:
+        """Counts the attempts and jobs that ended without an event, and forgets departed workers."""
         for worker, attempt in list(self._attempts):
             self._end_attempt(worker, attempt, "lost", now_ns)
         for name in [name for name in self._jobs if name not in self._server.driver_sessions]:
@@ -136,11 +139,12 @@ class ClusterMetrics:
             self._job_seconds.observe((now_ns - began_ns) / 1e9)
         self._beats = {name: beat for name, beat in self._beats.items() if name in self._server.ends}
 
-    # ---- what is told -------------------------------------------------------------------------------
+    # ---- reporting -------------------------------------------------------------------------------
 
     def text(self) -> str:
-        """Returns all metrics for Prometheus. Cost: that of
-        :func:`mrcore.distributed.coordinator.cluster_view.view_of`.
+        """Returns all metrics in the Prometheus text format.
+
+        Costs as much as :func:`mrcore.distributed.coordinator.cluster_view.view_of`.
         """
         return metrics_text([*self._gauges(), *self._counters(), *self._transfers()]) + self.times.text()
 
@@ -149,22 +153,22 @@ class ClusterMetrics:
         workers = self._server.coordinator.scheduler.workers()
         yield Metric("mrcore_cluster_info", "Always 1; the label has the version.", "version").set(1, __version__)
         drivers = Counter(job.driver for job in view.jobs)
-        states = Counter(one.state for one in view.workers)
+        states = Counter(worker.state for worker in view.workers)
         yield _each("mrcore_cluster_jobs", "Jobs, by their driver.", "state", ("here", "away", "detached"), drivers)
         running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
         yield _each("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)
         waiting = sum(max(0, job.tasks - job.done - job.running) for job in view.jobs)
         yield Metric("mrcore_cluster_tasks_waiting", "Pending tasks of submitted steps.").set(waiting)
         yield _each("mrcore_workers", "Workers known to the coordinator.", "state", STATES, states)
-        free = sum(max(0, one.slots - one.busy) for one in view.workers if one.state == "live")
+        free = sum(max(0, worker.slots - worker.busy) for worker in view.workers if worker.state == "live")
         slots = Counter(busy=running.total(), free=free)
         yield _each("mrcore_slots", "Slots; only live workers have free ones.", "state", slots, slots)
-        here = [one.name for one in view.workers if one.state in ("live", "avoided", "draining")]
-        disks = [self._beats[name].disk for name in here if name in self._beats]
-        disk = Counter(used=sum(used for used, _ in disks), free=sum(room for _, room in disks))
+        connected = [worker.name for worker in view.workers if worker.state in ("live", "avoided", "draining")]
+        disks = [self._beats[name].disk for name in connected if name in self._beats]
+        disk = Counter(used=sum(used for used, _ in disks), free=sum(free_bytes for _, free_bytes in disks))
         yield _each("mrcore_disk_bytes", "Disk space of workers, used and free.", "kind", disk, disk)
-        least = min([room for _, room in disks], default=0)
-        yield Metric("mrcore_disk_least_free_bytes", "Lowest free disk space of any worker.").set(least)
+        least_free = min([free_bytes for _, free_bytes in disks], default=0)
+        yield Metric("mrcore_disk_least_free_bytes", "Lowest free disk space of any worker.").set(least_free)
 
     def _counters(self) -> Iterator[Metric]:
         yield _each("mrcore_cluster_jobs_finished_total", "Jobs that ended.", "outcome", JOB_OUTCOMES, self._finished)
@@ -180,25 +184,30 @@ class ClusterMetrics:
 
     def _transfers(self) -> Iterator[Metric]:
         counts = self._counts
-        moved = Metric("mrcore_shuffle_bytes_total", "Bytes of outputs that workers fetched and served.", "direction")
-        yield moved.set(counts["bytes_in"], "in").set(counts["bytes_out"], "out")
+        shuffle_bytes = Metric(
+            "mrcore_shuffle_bytes_total", "Bytes of outputs that workers fetched and served.", "direction"
+        )
+        yield shuffle_bytes.set(counts["bytes_in"], "in").set(counts["bytes_out"], "out")
         yield _each("mrcore_fetches_total", "Outputs and slices that workers requested.", "outcome", FETCHES, counts)
         bounds = [bound_ns / 1e9 for bound_ns in FIRST_BYTE_NS]
-        waits = Histogram("mrcore_fetch_first_byte_seconds", "Latency of fetch requests.", bounds=bounds)
-        waits.merge([counts[name] for name in _BUCKETS], counts["first_byte_ns"] / 1e9)
-        yield waits
+        latencies = Histogram("mrcore_fetch_first_byte_seconds", "Latency of fetch requests.", bounds=bounds)
+        latencies.merge([counts[name] for name in _BUCKETS], counts["first_byte_ns"] / 1e9)
+        yield latencies
         yield Metric("mrcore_fetch_hedged_total", "Hedged requests to a second replica.").set(counts["hedged"])
         yield Metric("mrcore_fetch_hedge_won_total", "Hedged requests that won.").set(counts["hedge_won"])
 
 
-def _each(name: str, about: str, label: str, values: Iterable[str], numbers: Counter[str]) -> Metric:
-    """Returns a metric with a series for each value of its label, so that none appears only with its first event."""
-    metric = Metric(name, about, label)
+def _each(name: str, help_text: str, label: str, values: Iterable[str], counts: Counter[str]) -> Metric:
+    """Returns a metric with a series for every label value, so that each series exists before its first event."""
+    metric = Metric(name, help_text, label)
     for value in values:
-        metric.set(numbers[value], value)
+        metric.set(counts[value], value)
     return metric
 
 
 def _phase_of(attempt: AttemptId) -> str:
-    """Returns ``reduce`` for the second half of a step. A coordinator does not know what its driver calls it."""
+    """Returns ``reduce`` for an attempt in the second half of a step, otherwise ``map``.
+
+    The coordinator infers this from the step's name, because it does not know the driver's name for the phase.
+    """
     return PHASES[attempt.job.endswith("m")]

@@ -1,4 +1,4 @@
-"""What a coordinator says of its cluster: who is there, and which jobs there are."""
+"""Builds the coordinator's status report on the cluster's workers and jobs."""
 
 from __future__ import annotations
 
@@ -22,30 +22,30 @@ if TYPE_CHECKING:
 
 
 def view_of(server: ClusterServer, log: SeenLog | None) -> View:
-    """Returns what there is now, in the order of the names.
+    """Returns the current workers and jobs, sorted by name.
+
+    Scans every task of every job, at a few nanoseconds each.
 
     Args:
-        server: see there.
-        log: what is known of the log.
-
-    Cost: a look at each task of each job, some ns.
+        server: the coordinator's server.
+        log: the status of the replicated log, if there is one.
     """
     scheduler = server.coordinator.scheduler
-    ends = server.ends
+    connections = server.ends
     evicted = scheduler.ledger.evicted
     workers = [
         SeenWorker(
-            one.name,
-            one.host,
-            "evicted" if one.name in evicted else TABLE.states[one.state],
-            one.slots,
-            len(one.attempts),
-            one.memory_bytes,
-            clipped(one.build, TEXT_MAX),
-            *_known_of(ends.get(one.name)),
-            server.metrics.disk_of(one.name),
+            worker.name,
+            worker.host,
+            "evicted" if worker.name in evicted else TABLE.states[worker.state],
+            worker.slots,
+            len(worker.attempts),
+            worker.memory_bytes,
+            clipped(worker.build, TEXT_MAX),
+            *_known_of(connections.get(worker.name)),
+            server.metrics.disk_of(worker.name),
         )
-        for one in scheduler.workers()
+        for worker in scheduler.workers()
     ]
     steps: dict[str, list[JobLedger]] = {
         name: [] for name, driver_session in server.driver_sessions.items() if driver_session.is_kept
@@ -58,29 +58,34 @@ def view_of(server: ClusterServer, log: SeenLog | None) -> View:
         SeenJob(
             name,
             _driver_of(server.driver_sessions, name),
-            *_count(found),
+            *_count(job_steps),
             running[name],
             _clock_of(server.driver_sessions, name),
-            clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in found]), ""), TEXT_MAX),
+            clipped(next(filter(None, [scheduler.why_waiting(step.name) for step in job_steps]), ""), TEXT_MAX),
         )
-        for name, found in sorted(steps.items())
+        for name, job_steps in sorted(steps.items())
     ]
-    evictions = tuple([SeenEviction(name, clipped(told_eviction(one), TEXT_MAX)) for name, one in evicted.items()])
-    refusals = [SeenRefusal(name, clipped(why, TEXT_MAX)) for name, (_, why) in server.recent_refusals().items()]
+    evictions = tuple(
+        [SeenEviction(name, clipped(told_eviction(eviction), TEXT_MAX)) for name, eviction in evicted.items()]
+    )
+    refusals = [SeenRefusal(name, clipped(reason, TEXT_MAX)) for name, (_, reason) in server.recent_refusals().items()]
     return View(tuple(workers), tuple(jobs), log, evictions, refusals=tuple(refusals))
 
 
 def clocks_of(server: ClusterServer) -> list[tuple[str, int | None]]:
-    """Returns whose clocks are known, and by how many milliseconds each is too wrong for stamps; 0: it is right."""
-    workers = [(f"worker {name}", end.offset.wrong_ms) for name, end in server.ends.items()]
+    """Returns a label and the clock skew in milliseconds for each worker and driver.
+
+    The skew is 0 if it is small enough for timestamps, and None if it is unknown.
+    """
+    workers = [(f"worker {name}", worker.offset.wrong_ms) for name, worker in server.ends.items()]
     return workers + [
         (f"the driver of {name}", driver_session.offset.wrong_ms)
         for name, driver_session in server.driver_sessions.items()
     ]
 
 
-def _known_of(end: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
-    return ((), None) if end is None else (end.addresses, end.offset.ahead_ms)
+def _known_of(worker: WorkerEnd | None) -> tuple[tuple[str, ...], int | None]:
+    return ((), None) if worker is None else (worker.addresses, worker.offset.ahead_ms)
 
 
 def _clock_of(driver_sessions: Mapping[str, DriverSession], job: str) -> int | None:
@@ -88,6 +93,7 @@ def _clock_of(driver_sessions: Mapping[str, DriverSession], job: str) -> int | N
 
 
 def _driver_of(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
+    """Returns whether a job's driver is connected (``here``), disconnected (``away``) or ``detached``."""
     driver_session = driver_sessions.get(job)
     return (
         "away"
@@ -101,6 +107,6 @@ def _driver_of(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
 
 
 def _count(steps: list[JobLedger]) -> tuple[int, int]:
-    """Returns how many tasks steps have, and how many are done."""
+    """Returns the total number of tasks in the steps, and the number that are committed."""
     attempts = [stage.attempts for step in steps for stage in step.stages]
     return sum(map(len, attempts)), sum(number >= 0 for numbers in attempts for number in numbers)

@@ -1,6 +1,6 @@
-"""Tells drivers what happens in their cluster: what workers say of their attempts, and what the journal says of steps.
+"""Forwards workers' attempt reports and the journal records of steps to the drivers.
 
-It also takes what workers say that is no business of the scheduler, such as questions for pieces of files.
+It also dispatches the worker messages that do not concern the scheduler, such as requests for blob pieces.
 """
 
 from __future__ import annotations
@@ -45,65 +45,71 @@ class DriverNotifier(Observer):
         self._server = server
 
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:
-        """Passes on what a worker says of attempts that it runs to the drivers of their jobs."""
+        """Dispatches a worker's message, and forwards reports on its running attempts to their drivers."""
         server = self._server
-        # its last connection, if it has that
-        runs = server.coordinator.scheduler.has
-        end = server.ends.get(worker)
-        stamp = 0 if end is None else end.stamp
+        is_running = server.coordinator.scheduler.has
+        # The worker's latest connection, if it has one.
+        connection = server.ends.get(worker)
+        stamp = 0 if connection is None else connection.stamp
         match message:
-            case wire.Register() if end is None or message.addresses != end.addresses:  # these are not checked
-                raise ProtocolError("it has other addresses than before: connect again")
-            case AskPiece() if end is not None:
-                end.ask(message)
+            # The new addresses have not been checked for reachability.
+            case wire.Register() if connection is None or message.addresses != connection.addresses:
+                raise ProtocolError(
+                    "the worker registered again with different addresses: it must reconnect to change them"
+                )
+            case AskPiece() if connection is not None:
+                connection.ask(message)
             case InputsFound():
                 server.questions.hear(worker, message)
-            case PartsHeld() | PartGone() if end is not None:
+            case PartsHeld() | PartGone() if connection is not None:
                 server.datasets.hear(worker, message)
             case wire.OutputLost():
                 output = parse_output_name(message.name)
-                found = server.coordinator.scheduler.output(output)
-                if message.reason is LossReason.CORRUPT and found is not None and found.digest:
-                    what = f"a copy of {output} that differs from the verified result"
-                    server.note(f"worker {found.holder} serves {what}, as reported by worker {worker}")
+                committed = server.coordinator.scheduler.output(output)
+                if message.reason is LossReason.CORRUPT and committed is not None and committed.digest:
+                    description = f"a copy of {output} that differs from the verified result"
+                    server.note(f"worker {committed.holder} serves {description}, as reported by worker {worker}")
                 server.ports.doubt(server.coordinator, output, message.reason)
-            case wire.AttemptNoted() | wire.AttemptFailed() if runs(worker, message.attempt):
+            case wire.AttemptNoted() | wire.AttemptFailed() if is_running(worker, message.attempt):
                 server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(message), stamp))
-            case wire.AttemptFinished() if runs(worker, message.attempt):  # the record has its result
-                short = msgspec.structs.replace(message, result=b"", counters={})
-                server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(short), stamp))
+            case wire.AttemptFinished() if is_running(worker, message.attempt):  # the commit record carries the result
+                summary = msgspec.structs.replace(message, result=b"", counters={})
+                server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(summary), stamp))
             case wire.Heartbeat():
                 server.metrics.on_heartbeat(worker, message)
                 self._tell_progress(worker, message)
 
     def _tell_progress(self, worker: str, message: wire.Heartbeat) -> None:
+        """Sends each driver the part of a heartbeat that covers the attempts of its job."""
         by_job: dict[str, list[RunningAttempt]] = {}
-        for one in message.running:
-            if self._server.coordinator.scheduler.has(worker, one.attempt):
-                by_job.setdefault(job_of_step(one.attempt.job), []).append(one)
-        for some in by_job.values():
-            short = wire.Heartbeat(message.generation, message.sequence, tuple(some), message.free_memory_bytes)
-            self._server.tell(some[0].attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(short)))
+        for running in message.running:
+            if self._server.coordinator.scheduler.has(worker, running.attempt):
+                by_job.setdefault(job_of_step(running.attempt.job), []).append(running)
+        for job_attempts in by_job.values():
+            job_heartbeat = wire.Heartbeat(
+                message.generation, message.sequence, tuple(job_attempts), message.free_memory_bytes
+            )
+            self._server.tell(job_attempts[0].attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(job_heartbeat)))
 
     def on_event(self, event: events.Event, now_ns: int) -> None:
-        """Tells the metrics."""
+        """Forwards a scheduler event to the metrics."""
         self._server.metrics.on_event(event)
 
     def on_answered(self, event: events.Event, made: Sequence[actions.Action], now_ns: int) -> None:
-        """Tells the metrics."""
+        """Forwards the scheduler's response to an event to the metrics."""
         self._server.metrics.on_answered(event, made, now_ns)
 
     def on_action(self, action: actions.Action, now_ns: int) -> None:
-        """Tells drivers of attempts that begin."""
+        """Notifies the driver when one of its attempts starts."""
         if isinstance(action, actions.StartAttempt):
-            end = self._server.ends.get(action.worker)
+            connection = self._server.ends.get(action.worker)
             stamp = self._server.clock.stamp()
-            host = "" if end is None else end.host
-            begun = told.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
-            self._server.tell(action.attempt.job, begun)
+            host = "" if connection is None else connection.host
+            message = told.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
+            self._server.tell(action.attempt.job, message)
 
     def on_record_durable(self, record: Record) -> None:
-        """Tells drivers of records about their steps, and of datasets."""
+        """Routes a durable record to the dataset catalog, the server or the driver of its step."""
         if isinstance(record, DatasetWritten | DatasetRemoved):
             return self._server.datasets.durable(record)
         if isinstance(record, WorkerEvicted):
@@ -117,5 +123,5 @@ class DriverNotifier(Observer):
         return None
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
-        """Writes into the log that a worker made an error."""
+        """Logs a worker's authentication or protocol error."""
         self._server.note(f"refused {worker or 'a peer'}: {error}")
