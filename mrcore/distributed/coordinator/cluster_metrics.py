@@ -120,7 +120,12 @@ class ClusterMetrics:
                 self._jobs.setdefault(job_of_step(record.job), (now_ns, "cancelled"))
             case JobEnded() if (job_state := self._jobs.get(job_of_step(record.job))) and job_state[1] != "failed":
                 is_done = record.outcome == "succeeded" or self._was_complete
-                outcome = "failed" if record.outcome == "failed" else "completed" if is_done else "cancelled"
+                if record.outcome == "failed":
+                    outcome = "failed"
+                elif is_done:
+                    outcome = "completed"
+                else:
+                    outcome = "cancelled"
                 self._jobs[job_of_step(record.job)] = job_state[0], outcome
 
     def _end_attempt(self, worker: str, attempt: AttemptId, outcome: str, now_ns: int) -> None:

@@ -95,15 +95,11 @@ def _clock_of(driver_sessions: Mapping[str, DriverSession], job: str) -> int | N
 def _driver_of(driver_sessions: Mapping[str, DriverSession], job: str) -> str:
     """Returns whether a job's driver is connected (``here``), disconnected (``away``) or ``detached``."""
     driver_session = driver_sessions.get(job)
-    return (
-        "away"
-        if driver_session is None
-        else "detached"
-        if driver_session.is_kept
-        else "here"
-        if driver_session.is_connected
-        else "away"
-    )
+    if driver_session is None:
+        return "away"
+    if driver_session.is_kept:
+        return "detached"
+    return "here" if driver_session.is_connected else "away"
 
 
 def _count(steps: list[JobLedger]) -> tuple[int, int]:

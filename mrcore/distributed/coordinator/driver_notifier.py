@@ -23,7 +23,7 @@ from mrcore.scheduler.records import (
     encode_record,
 )
 from mrcore.wire import cluster_messages as wire
-from mrcore.wire import driver_messages as told
+from mrcore.wire import driver_messages as driver_wire
 from mrcore.wire.blob_messages import AskPiece
 from mrcore.wire.cluster_messages import FROM_WORKER
 from mrcore.wire.dataset_messages import PartGone, PartsHeld
@@ -71,10 +71,10 @@ class DriverNotifier(Observer):
                     server.note(f"worker {committed.holder} serves {description}, as reported by worker {worker}")
                 server.ports.doubt(server.coordinator, output, message.reason)
             case wire.AttemptNoted() | wire.AttemptFailed() if is_running(worker, message.attempt):
-                server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(message), stamp))
+                server.tell(message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(message), stamp))
             case wire.AttemptFinished() if is_running(worker, message.attempt):  # the commit record carries the result
                 summary = msgspec.structs.replace(message, result=b"", counters={})
-                server.tell(message.attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(summary), stamp))
+                server.tell(message.attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(summary), stamp))
             case wire.Heartbeat():
                 server.metrics.on_heartbeat(worker, message)
                 self._tell_progress(worker, message)
@@ -89,7 +89,9 @@ class DriverNotifier(Observer):
             job_heartbeat = wire.Heartbeat(
                 message.generation, message.sequence, tuple(job_attempts), message.free_memory_bytes
             )
-            self._server.tell(job_attempts[0].attempt.job, told.WorkerSaid(worker, FROM_WORKER.encode(job_heartbeat)))
+            self._server.tell(
+                job_attempts[0].attempt.job, driver_wire.WorkerSaid(worker, FROM_WORKER.encode(job_heartbeat))
+            )
 
     def on_event(self, event: events.Event, now_ns: int) -> None:
         """Forwards a scheduler event to the metrics."""
@@ -105,7 +107,7 @@ class DriverNotifier(Observer):
             connection = self._server.ends.get(action.worker)
             stamp = self._server.clock.stamp()
             host = "" if connection is None else connection.host
-            message = told.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
+            message = driver_wire.AttemptStarted(action.attempt, action.worker, action.is_speculative, host, stamp)
             self._server.tell(action.attempt.job, message)
 
     def on_record_durable(self, record: Record) -> None:
@@ -119,7 +121,7 @@ class DriverNotifier(Observer):
         elif isinstance(record, JobAdmitted):
             self._server.snapshots.want(record.job)
         elif not isinstance(record, LifeBegan) and not self._server.snapshots.have(record.job):
-            self._server.tell(record.job, told.RecordWritten(encode_record(record)))
+            self._server.tell(record.job, driver_wire.RecordWritten(encode_record(record)))
         return None
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
