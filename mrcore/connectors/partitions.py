@@ -152,9 +152,9 @@ class PartitionOpener:
 
         Args:
             position: the saved position to resume from; empty for a new partition.
-        records: the number of records read before that position.
-        is_first_cut: whether the position is the partition's first in the journal. If so, reading starts where the
-        original run started.
+            records: the number of records read before that position.
+            is_first_cut: whether the position is the partition's first in the journal. If so, reading starts where the
+                original run started.
         """
         raise NotImplementedError
 

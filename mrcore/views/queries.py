@@ -57,10 +57,10 @@ class ViewAsOf(msgspec.Struct, frozen=True):
 
     Attributes:
         version: the version of the view; each switch creates a new version.
-    cut: the last epoch that the batch part covers, or null if the view has no batch part or no stream.
-    epoch: the last epoch that the response covers, or null if the view has no stream.
-    watermark: windows up to this time had closed. It is ``end`` if the stream was drained, and null if no window had
-    closed.
+        cut: the last epoch that the batch part covers, or null if the view has no batch part or no stream.
+        epoch: the last epoch that the response covers, or null if the view has no stream.
+        watermark: windows up to this time had closed. It is ``end`` if the stream was drained, and null if no window
+            had closed.
     """
 
     version: int
@@ -74,7 +74,7 @@ class ViewRows(msgspec.Struct, frozen=True):
 
     Attributes:
         rows: the rows. For counts and other key-value pairs, each row has ``key`` and ``value``.
-    next: the ``after`` value that requests the next page, or null on the last page.
+        next: the ``after`` value that requests the next page, or null on the last page.
     """
 
     name: str
@@ -98,9 +98,9 @@ class ViewFacts(msgspec.Struct, frozen=True):
         switched: when this version became the current one.
         kind: see ``docs/reference/formats/view.md``.
         columns: the type of each column, by name.
-    key: the columns that identify a row.
-    batch, live: the totals for this part of the view, or null if the view has no such part.
-    stream: whether the view's stream is running, or null if it has no stream.
+        key: the columns that identify a row.
+        batch, live: the totals for this part of the view, or null if the view has no such part.
+        stream: whether the view's stream is running, or null if it has no stream.
         cut_files: for the first 100 input files, the bytes that the batch part has read.
     """
 
