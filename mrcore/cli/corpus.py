@@ -85,19 +85,31 @@ _TOKENIZER_HELP = "a tokenizer.json, its folder, or a model such as openai-commu
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the commands."""
-    _add_common(_add(verbs, "extract", _EXTRACT, "Make JSON lines of WET or WARC files, or of whole files."), "extract")
+    """Registers all corpus commands."""
+    _add_common(_add(verbs, "extract", _EXTRACT, "Convert WET, WARC or whole files to JSON Lines."), "extract")
     _add_filters(verbs)
     _add_models(verbs)
     _add_statistics_and_orders(verbs)
 
 
 def _add_filters(verbs: Commands) -> None:
-    parser = _add(verbs, "dedup", _DEDUP, "Remove documents, paragraphs or lines that equal or resemble a kept one.")
+    """Registers ``dedup``, ``quality``, ``decontaminate``, ``block`` and ``mask``."""
+    parser = _add(verbs, "dedup", _DEDUP, "Remove exact or near duplicates of documents, paragraphs or lines.")
     parser.optional_numbers = (("--near", "0.8"),)
     add = parser.common.add_argument
-    add("--of", choices=("documents", "paragraphs", "lines"), default="documents", help="(default: documents)")
-    add("--near", nargs="?", type=float, metavar="N", help="by MinHash, from this similarity on (default: 0.8)")
+    add(
+        "--of",
+        choices=("documents", "paragraphs", "lines"),
+        default="documents",
+        help="the unit to compare (default: documents)",
+    )
+    add(
+        "--near",
+        nargs="?",
+        type=float,
+        metavar="N",
+        help="remove near duplicates (MinHash) with at least this similarity (default: 0.8)",
+    )
     add("--keep", default="first", metavar="NAME", help="first (default), longest, max:COLUMN or min:COLUMN")
     add = (group := parser.group("comparison")).add_argument
     add("--normalize", action="store_true", help="ignore case, punctuation and spacing, as --near does")
@@ -107,16 +119,16 @@ def _add_filters(verbs: Commands) -> None:
         choices=("NFC", "NFD", "NFKC", "NFKD"),
         help="compare texts in this normalization form (default: as they are)",
     )
-    add("--within", metavar="COLUMN", help="compare only documents with the same value here")
-    _add_against(group, "documents that count as kept, and are not written")
-    add("--ngram", type=int, metavar="N", help="words of a shingle (default: 5)")
-    add("--bands", type=int, metavar="N", help="bands of a signature (default: by --near; 14 at 0.8)")
-    add("--rows", type=int, metavar="N", help="hashes of a band (default: by --near; 8 at 0.8)")
-    add("--seed", type=int, metavar="N", help="of the hash functions (default: 0)")
+    add("--within", metavar="COLUMN", help="compare only documents that agree in this column")
+    _add_against(group, "reference documents, compared with the input but not written")
+    add("--ngram", type=int, metavar="N", help="words per shingle (default: 5)")
+    add("--bands", type=int, metavar="N", help="bands per signature (default: by --near; 14 at 0.8)")
+    add("--rows", type=int, metavar="N", help="hashes per band (default: by --near; 8 at 0.8)")
+    add("--seed", type=int, metavar="N", help="seed for the hash functions (default: 0)")
     add(
         "--clusters",
         choices=("checked", "components"),
-        help="compare with kept documents (default), or keep one of each component",
+        help="compare with kept documents (default), or keep one document per connected component",
     )
     _add_common(parser, "dedup")
 
@@ -124,41 +136,49 @@ def _add_filters(verbs: Commands) -> None:
     add = parser.common.add_argument
     add("--rules", default="gopher", metavar="NAMES", help="gopher (default), c4, fineweb, or several with commas")
     add("--set", action="append", default=[], metavar="RULE=LIMIT", help="min_words=20, hashes=off; repeatable")
-    add("--stop-words", metavar="FILE", help="the words for the rule stop_words")
-    add("--words", choices=("blanks", "punctuation"), help="where words end (default: by --rules)")
+    add("--stop-words", metavar="FILE", help="word list for the stop_words rule")
+    add("--words", choices=("blanks", "punctuation"), help="what separates words (default: depends on --rules)")
     _add_common(parser, "quality")
 
     parser = _add(verbs, "decontaminate", _DECONTAMINATE, "Remove documents that share n words with a test example.")
-    _add_against(parser.common, "the examples", required=True)
+    _add_against(parser.common, "files with the test examples", required=True)
     parser.common.add_argument("-n", type=int, default=13, metavar="N", help="words that must match (default: 13)")
     parser.common.add_argument(
-        "--ignore-common", type=int, metavar="N", help="ignore sequences that more than N documents have"
+        "--ignore-common", type=int, metavar="N", help="ignore sequences that occur in more than N documents"
     )
     _add_common(parser, "decontaminate")
 
     parser = _add(verbs, "block", _BLOCK, "Remove documents whose domain or URL is on a list.")
     add = parser.common.add_argument
-    add("--domains", action="append", metavar="FILE", help="a domain in each line, with its subdomains; repeatable")
-    add("--urls", action="append", metavar="FILE", help="a URL in each line; repeatable")
+    add(
+        "--domains",
+        action="append",
+        metavar="FILE",
+        help="domains to block with their subdomains, one per line; repeatable",
+    )
+    add("--urls", action="append", metavar="FILE", help="URLs to block, one per line; repeatable")
     add("--url-field", default="url", metavar="COLUMN", help="the column of the URL (default: url)")
     _add_common(parser, "block")
 
-    parser = _add(verbs, "mask", _MASK, "Replace e-mail addresses and public IPv4 addresses. That is no anonymization.")
+    parser = _add(
+        verbs, "mask", _MASK, "Replace e-mail addresses and public IPv4 addresses. This is not anonymization."
+    )
     add = parser.common.add_argument
-    add("--email", default="email@example.com", metavar="TEXT", help="their replacement (default: email@example.com)")
-    add("--ip", default="192.0.2.1", metavar="TEXT", help="their replacement (default: 192.0.2.1)")
+    add("--email", default="email@example.com", metavar="TEXT", help="e-mail replacement (default: email@example.com)")
+    add("--ip", default="192.0.2.1", metavar="TEXT", help="IP address replacement (default: 192.0.2.1)")
     add("--no-email", dest="email", action="store_const", const=None, help="keep e-mail addresses")
     add("--no-ip", dest="ip", action="store_const", const=None, help="keep IP addresses")
     _add_common(parser, "mask")
 
 
 def _add_models(verbs: Commands) -> None:
+    """Registers the commands that apply a model or a user function: ``classify``, ``score`` and ``rewrite``."""
     parser = _add(verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones.")
     add = parser.common.add_argument
     add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on the Hub")
-    add("--keep", action="append", metavar="NAMES", help="the labels to keep, with commas; repeatable")
-    add("--min", type=float, metavar="N", help="the least probability")
-    add("--label", metavar="NAME", help="take the probability of this label, not the best one's")
+    add("--keep", action="append", metavar="NAMES", help="comma-separated labels to keep; repeatable")
+    add("--min", type=float, metavar="N", help="minimum probability to keep a document")
+    add("--label", metavar="NAME", help="use this label's probability, not the top label's")
     add("--column", metavar="COLUMN", help="add the label as this column, and COLUMN_score")
     _add_common(parser, "classify")
 
@@ -167,28 +187,37 @@ def _add_models(verbs: Commands) -> None:
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
     add("--column", metavar="COLUMN", help="add the score as this column")
-    add("--min", type=float, metavar="N", help="the least score")
-    add("--max", type=float, metavar="N", help="the greatest score")
+    add("--min", type=float, metavar="N", help="minimum score to keep a document")
+    add("--max", type=float, metavar="N", help="maximum score to keep a document")
     add = parser.group("model").add_argument
-    add("--batch-size", type=int, default=32, metavar="N", help="the most texts in a call (default: 32)")
-    add("--model-memory", metavar="SIZE", help="what the model takes in each worker, out of --memory")
-    add("--model-version", metavar="TEXT", help="change it when the model changes, but not its code or arguments")
+    add("--batch-size", type=int, default=32, metavar="N", help="maximum number of texts per call (default: 32)")
+    add("--model-memory", metavar="SIZE", help="the model's memory per worker, counted in --memory")
+    add(
+        "--model-version",
+        metavar="TEXT",
+        help="version label; change it if the model changes but its code and arguments do not",
+    )
     _add_common(parser, "score")
 
-    about = "Replace the text of each document by what a Python function returns."
+    about = "Replace the text of each document with the result of a Python function."
     parser = _add(verbs, "rewrite", _REWRITE, about, _FUNCTIONS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
     add("--columns", metavar="NAMES", help="pass the values of the columns a,b after the text")
-    add("--keep-html", action="store_true", help="of WARC files: pass a page's HTML, not its main content")
-    add("--headers", metavar="NAMES", help="of WARC files: make columns of the HTTP or WARC headers a,b")
+    add("--keep-html", action="store_true", help="for WARC files: pass a page's HTML, not its main content")
+    add("--headers", metavar="NAMES", help="for WARC files: add the HTTP or WARC headers a,b as columns")
     add = parser.group("model").add_argument
-    add("--model-memory", metavar="SIZE", help="what the function takes in each worker, out of --memory")
-    add("--model-version", metavar="TEXT", help="change it when the function changes, but not its code or arguments")
+    add("--model-memory", metavar="SIZE", help="the function's memory per worker, counted in --memory")
+    add(
+        "--model-version",
+        metavar="TEXT",
+        help="version label; change it if the function changes but its code and arguments do not",
+    )
     _add_common(parser, "rewrite")
 
 
 def _add_statistics_and_orders(verbs: Commands) -> None:
+    """Registers ``stats``, ``shuffle``, ``mix`` and ``tokenize``."""
     parser = _add(verbs, "stats", _STATS, "Print the size, text lengths and share of duplicates of a corpus.", "")
     parser.common.add_argument(
         "--tokens",
@@ -196,22 +225,24 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
         help="count tokens with a tokenizer.json, or a model such as openai-community/gpt2",
     )
     parser.common.add_argument(
-        "--special-as-text", action="store_true", help="count the spelling of a special token as text, as tokenize does"
+        "--special-as-text",
+        action="store_true",
+        help="count special tokens in the input as plain text, as tokenize does",
     )
     _add_common(parser, "stats")
 
-    parser = _add(verbs, "shuffle", _SHUFFLE, "Write records unchanged, in a random order that the seed decides.", "")
-    parser.common.add_argument("--seed", type=int, default=0, metavar="N", help="of the order (default: 0)")
+    parser = _add(verbs, "shuffle", _SHUFFLE, "Write records unchanged, in a random order determined by the seed.", "")
+    parser.common.add_argument("--seed", type=int, default=0, metavar="N", help="random seed (default: 0)")
     parser.common.add_argument("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
     _add_common(parser, "shuffle")
 
     about = "Take a share of a token budget from each source, and write the documents or their tokens, shuffled."
     parser = _add(verbs, "mix", _MIX, about, "", "PATH=WEIGHT ...")
     add = parser.common.add_argument
-    add("--tokens", required=True, metavar="N", help="the budget, such as 500M or 10B")
+    add("--tokens", required=True, metavar="N", help="total token budget, such as 500M or 10B")
     add("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
-    add("--max-epochs", type=float, default=4, metavar="N", help="repeat a source at most so often (default: 4)")
-    add("--seed", type=int, default=0, metavar="N", help="of the sample and the order (default: 0)")
+    add("--max-epochs", type=float, default=4, metavar="N", help="repeat a source at most N times (default: 4)")
+    add("--seed", type=int, default=0, metavar="N", help="seed for sampling and shuffling (default: 0)")
     add("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
     _add_shards(parser, "write token shards instead of documents")
     _add_common(parser, "mix")
@@ -219,23 +250,25 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
     parser = _add(verbs, "tokenize", _TOKENIZE, "Write the token ids of documents as shards for a trainer.", _SHARDS)
     parser.common.add_argument("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
     parser.common.add_argument("--seed", type=int, metavar="N", help="shuffle the documents (default: keep the order)")
-    _add_shards(parser, "(default: megatron; npy is OLMo's)")
+    _add_shards(parser, "shard format (default: megatron; npy is OLMo's)")
     _add_common(parser, "tokenize")
 
 
-def _add_shards(parser: Parser, about_layouts: str) -> None:
-    parser.common.add_argument("--to", choices=("megatron", "nanotron", "npy"), help=about_layouts)
+def _add_shards(parser: Parser, format_help: str) -> None:
+    """Adds the options for writing token shards. ``format_help`` is the help text of ``--to``."""
+    parser.common.add_argument("--to", choices=("megatron", "nanotron", "npy"), help=format_help)
     add = parser.group("shards").add_argument
-    add("--eos", metavar="TOKEN", help="behind each document (default: that of tokenizer_config.json)")
+    add("--eos", metavar="TOKEN", help="token to write after each document (default: from tokenizer_config.json)")
     add("--no-eos", dest="eos", action="store_const", const=False, help="write no end token")
-    add("--bos", metavar="TOKEN", help="before each document (default: none)")
-    add("--dtype", choices=("uint16", "int32", "uint32"), help="of the ids (default: the smallest that fits)")
-    add("--shard-tokens", metavar="N", help="a shard ends once it has so many, such as 100M (default: 2^30)")
+    add("--bos", metavar="TOKEN", help="token to write before each document (default: none)")
+    add("--dtype", choices=("uint16", "int32", "uint32"), help="type of the ids (default: the smallest that fits)")
+    add("--shard-tokens", metavar="N", help="start a new shard after N tokens, such as 100M (default: 2^30)")
 
 
 def _add(
     verbs: Commands, verb: str, examples: str, about: str, notes: str = _RECORDS, operands: str = "[PATH ...]"
 ) -> Parser:
+    """Registers one corpus command with its operands, and returns its parser."""
     usage = f"{verb} [options] {operands}"
     summary = COMMANDS["corpora"][verb]
     parser = add_verb(verbs, usage, summary, examples, notes, about=about, takes_bytes=verb == "shuffle")
@@ -261,59 +294,65 @@ def _add(
     return parser
 
 
-def _add_against(group: argparse._ActionsContainer, what: str, *, required: bool = False) -> None:
-    group.add_argument("--against", action="append", required=required, metavar="PATH", help=f"{what}; repeatable")
-    group.add_argument("--against-field", metavar="NAMES", help="their text columns a,b (default: --field)")
+def _add_against(group: argparse._ActionsContainer, help_text: str, *, required: bool = False) -> None:
+    """Adds ``--against`` and ``--against-field``, which select the reference documents."""
+    group.add_argument("--against", action="append", required=required, metavar="PATH", help=f"{help_text}; repeatable")
+    group.add_argument("--against-field", metavar="NAMES", help="text columns a,b of --against (default: --field)")
 
 
 def _add_common(parser: Parser, verb: str) -> None:
+    """Adds the shared input, output and execution options that apply to the corpus command ``verb``."""
     add = parser.common.add_argument
-    output = parser.group("output")
-    given = parser.group("input")
+    output_group = parser.group("output")
+    input_group = parser.group("input")
     if verb not in ("shuffle", "extract", "block"):
         add("--field", metavar="COLUMN", help="the text column, such as page.body, or several a,b (default: text)")
     if verb != "shuffle":
         add("--by", metavar="COLUMN", help="report the totals for each value of this column")
     if verb in ("dedup", "quality", "decontaminate", "block", "classify", "score"):
-        output.add_argument("--mark", metavar="COLUMN", help="remove nothing, and add the verdict as this column")
+        output_group.add_argument("--mark", metavar="COLUMN", help="remove nothing, and add the verdict as this column")
     if verb not in ("shuffle", "stats"):
-        output.add_argument("--report", metavar="PATH", help="a directory or a URL for the reports (default: -o DIR)")
-        output.add_argument("--html", action="store_true", help="add _report.html, with plots and examples")
+        output_group.add_argument(
+            "--report", metavar="PATH", help="a directory or a URL for the reports (default: -o DIR)"
+        )
+        output_group.add_argument("--html", action="store_true", help="add _report.html, with plots and examples")
     if verb not in ("shuffle", "stats", "mix", "tokenize"):
-        output.add_argument("--tokenizer", metavar="FILE|NAME", help="count tokens for --html, instead of bytes")
-        output.add_argument("--partition-by", metavar="COLUMN", help="write a folder COLUMN=VALUE for each value")
+        output_group.add_argument("--tokenizer", metavar="FILE|NAME", help="count tokens for --html, instead of bytes")
+        output_group.add_argument(
+            "--partition-by", metavar="COLUMN", help="write a directory COLUMN=VALUE for each value"
+        )
     if verb != "stats":
         default = "" if verb == "tokenize" else " (default: standard output)"
         add("-o", "--output", metavar="PATH", help=f"a directory, a file or a URL{default}")
         add("--overwrite", action="store_true", help="replace existing output")
         add("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
-        output.add_argument("--single", action="store_true", help="write -o as one file; reports need --report")
+        output_group.add_argument("--single", action="store_true", help="write -o as one file; reports need --report")
     if verb == "tokenize":
         parser.set_defaults(output_compression="auto", raw_control_chars=False)
     elif verb != "stats":
-        add_output_compression(output)
-        add_raw_control_chars(output)
+        add_output_compression(output_group)
+        add_raw_control_chars(output_group)
     add("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
     add("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
-    given.add_argument(
+    input_group.add_argument(
         "--format",
         choices=("jsonl", "parquet", "arrow", "text", "warc"),
-        help="(default: by file name, else by content)",
+        help="input format (default: by file name, else by content)",
     )
-    given.add_argument("--whole-files", action="store_true", help="each file is a document, with its path as id")
-    given.add_argument(
+    input_group.add_argument("--whole-files", action="store_true", help="each file is a document, with its path as id")
+    input_group.add_argument(
         "--duplicates",
         choices=("error", "last"),
         default="error",
-        help="if an object has the text's key twice, fail (default) or take the last",
+        help="if a JSON object has the text key twice, fail (default) or use the last value",
     )
-    add_columnar(given)
-    add_compression(given)
+    add_columnar(input_group)
+    add_compression(input_group)
     add_execution(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs one of the verbs and returns the exit status."""
+    """Runs a corpus command and returns the exit status."""
     from mrcore.cli.corpus_run import run_verb
 
     return run_verb(arguments, closed)

@@ -1,4 +1,4 @@
-"""Runs the commands that prepare a corpus: makes the plan of their options, and says what they did."""
+"""Runs the corpus commands: builds a plan from the options, executes it and prints a summary."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ _SHARD_OPTIONS = ("eos", "bos", "dtype", "shard_tokens")
 
 
 def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs one of the verbs and returns the exit status."""
-    calls_user = arguments.verb in ("score", "rewrite")
-    NumPy.is_wanted = calls_user or not arguments.requests.is_installed
+    """Runs a corpus command and returns the exit status."""
+    runs_user_code = arguments.verb in ("score", "rewrite")
+    NumPy.is_wanted = runs_user_code or not arguments.requests.is_installed
     _settle_shards(arguments)
     settle_output(arguments)
     check_streams(arguments, closed)
@@ -46,18 +46,18 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("--json requires an output path: add -o PATH")
     with contextlib.ExitStack() as stack:
         stdout = 1
-        if calls_user:
+        if runs_user_code:
             from mrcore.cli.jobs.run import own_process, prints_are_notes
 
             if arguments.requests.is_installed:
                 own_process(arguments)
             stdout = stack.enter_context(prints_are_notes())
-        end, sink, reports = _plan_of(arguments, stdout)
+        plan, sink, report_sink = _plan_of(arguments, stdout)
         options = options_of(arguments)
-        graph = job_graph(end, options)
+        graph = job_graph(plan, options)
         result = None
         if not arguments.dry_run:
-            result = perform(graph, options, arguments, sink, report_sink=reports, may_log=calls_user)
+            result = perform(graph, options, arguments, sink, report_sink=report_sink, may_log=runs_user_code)
     report(graph, options, arguments, result)
     if result is not None and arguments.verb == "stats" and not arguments.json:
         _print_rows(result)
@@ -67,7 +67,10 @@ def run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _settle_shards(arguments: argparse.Namespace) -> None:
-    """Sets ``writes_tokens``, and ``single`` if the output is named like a file of ids."""
+    """Determines whether the command writes token ids, and validates the shard options.
+
+    Sets ``arguments.writes_tokens``. Also sets ``arguments.single`` if ``-o`` names a token file such as ``train.bin``.
+    """
     arguments.writes_tokens = False
     if arguments.verb not in ("tokenize", "mix"):
         return
@@ -82,11 +85,14 @@ def _settle_shards(arguments: argparse.Namespace) -> None:
     if arguments.writes_tokens and arguments.output is None:
         raise UsageError("token ids need an output: name a directory for shards, or a file such as train.bin, with -o")
     if arguments.writes_tokens and (arguments.reducers is not None or arguments.output_compression != "auto"):
-        raise UsageError("shards are not compressed, and --shard-tokens decides their number: omit -R and compression")
+        raise UsageError(
+            "-R and --output-compression do not apply: shards are not compressed, and --shard-tokens determines "
+            "their number: omit these options"
+        )
 
 
 def _plan_of(arguments: argparse.Namespace, stdout: int) -> tuple[CorpusEnd, Sink | None, Sink | None]:
-    """Returns the plan, the sink of its records, and that of its reports if they have their own."""
+    """Returns the plan, the sink for records, and the sink for reports (None without ``--report``)."""
     field = steps.name_of("--field", "text" if arguments.field is None else arguments.field)
     if arguments.verb == "stats":
         step = steps.stats_step(field, arguments.by, arguments.tokens, arguments.special_as_text)
@@ -133,7 +139,7 @@ def _plan_of(arguments: argparse.Namespace, stdout: int) -> tuple[CorpusEnd, Sin
 
 
 def _documents_of(arguments: argparse.Namespace, field: str) -> Node:
-    """Returns the plan of the documents that are written."""
+    """Returns the plan node that produces the output documents."""
     if arguments.verb == "mix":
         return _mix_of(arguments, field)
     if arguments.verb == "extract" and not arguments.whole_files:
@@ -149,6 +155,7 @@ def _documents_of(arguments: argparse.Namespace, field: str) -> Node:
 
 
 def _mix_of(arguments: argparse.Namespace, field: str) -> Curate:
+    """Returns the plan for ``mrcore mix``, built from its ``PATH=WEIGHT`` operands."""
     from mrcore.corpus.mixing import mix_step
 
     plans = []
@@ -158,79 +165,85 @@ def _mix_of(arguments: argparse.Namespace, field: str) -> Curate:
         try:
             weights.append(float(weight if path else ""))
         except ValueError:
-            how = "write PATH=WEIGHT, as in web/=0.7"
-            raise UsageError(f"a source without a weight: {shown(operand)}: {how}") from None
+            remedy = "write PATH=WEIGHT, as in web/=0.7"
+            raise UsageError(f"source has no weight: {shown(operand)}: {remedy}") from None
         plans.append(_corpus_of(arguments, [path]))
     names = list(map(sources.source_name, plans))
     step = mix_step(names, weights, arguments.tokens, arguments.tokenizer, arguments.max_epochs, arguments.seed, field)
     return curated(Mixture(tuple(plans)), step, None)
 
 
-def _step_of(given: argparse.Namespace, field: str) -> steps.Verb:
-    if given.against_field is not None and not given.against:
+def _step_of(arguments: argparse.Namespace, field: str) -> steps.Verb:
+    """Returns the corpus step that the command applies to the text column ``field``."""
+    if arguments.against_field is not None and not arguments.against:
         raise UsageError("--against-field requires reference documents: add --against PATH")
-    match given.verb:
+    match arguments.verb:
         case "dedup":
-            fields = steps.against_fields(given.against_field, field) if given.against else ()
-            minhash = {name: getattr(given, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
+            fields = steps.against_fields(arguments.against_field, field) if arguments.against else ()
+            minhash = {name: getattr(arguments, name) for name in ("ngram", "bands", "rows", "seed", "clusters")}
             return steps.dedup_step(
                 field,
-                given.of,
-                given.near,
-                given.normalize,
-                given.keep,
-                given.within,
+                arguments.of,
+                arguments.near,
+                arguments.normalize,
+                arguments.keep,
+                arguments.within,
                 fields,
-                given.unicode_form,
+                arguments.unicode_form,
                 **minhash,
             )
         case "decontaminate":
-            fields = steps.against_fields(field if given.against_field is None else given.against_field, field)
-            return steps.Decontaminate(field, fields, given.n, given.ignore_common)
+            fields = steps.against_fields(field if arguments.against_field is None else arguments.against_field, field)
+            return steps.Decontaminate(field, fields, arguments.n, arguments.ignore_common)
         case "shuffle":
-            return steps.Shuffle(given.seed)
+            return steps.Shuffle(arguments.seed)
         case "classify":
             from mrcore.corpus.classifier import classify_step
 
-            keep = given.keep and ",".join(given.keep)
-            return classify_step(given.model, field, keep, given.min, given.label, given.column)
+            keep = arguments.keep and ",".join(arguments.keep)
+            return classify_step(arguments.model, field, keep, arguments.min, arguments.label, arguments.column)
         case "score":
             from mrcore.cli.jobs.run import load_definition
             from mrcore.corpus.scoring import score_step
             from mrcore.corpus.user_models import is_model
 
             return score_step(
-                load_definition(given, is_model),
-                given.job_arguments,
+                load_definition(arguments, is_model),
+                arguments.job_arguments,
                 field,
-                given.column,
-                (given.min, given.max),
-                given.model_version,
-                given.batch_size,
-                given.model_memory,
+                arguments.column,
+                (arguments.min, arguments.max),
+                arguments.model_version,
+                arguments.batch_size,
+                arguments.model_memory,
             )
         case "rewrite":
             from mrcore.cli.jobs.run import load_definition
             from mrcore.corpus.rewriting import rewrite_step
             from mrcore.corpus.user_models import is_model
 
-            function = load_definition(given, is_model)
-            columns = given.columns.split(",") if given.columns else []
-            return rewrite_step(function, given.job_arguments, field, columns, given.model_version, given.model_memory)
+            function = load_definition(arguments, is_model)
+            columns = arguments.columns.split(",") if arguments.columns else []
+            return rewrite_step(
+                function, arguments.job_arguments, field, columns, arguments.model_version, arguments.model_memory
+            )
         case "block":
             from mrcore.corpus.blocklist import block_step
 
-            domains, urls = [paths and list(map(_ListFile, paths)) for paths in (given.domains, given.urls)]
-            return block_step(domains, urls, given.url_field)
+            domains, urls = [paths and list(map(_ListFile, paths)) for paths in (arguments.domains, arguments.urls)]
+            return block_step(domains, urls, arguments.url_field)
         case "mask":
             from mrcore.corpus.masking import mask_step
 
-            return mask_step(field, given.email, given.ip)
-    return _quality_step(given, field)
+            return mask_step(field, arguments.email, arguments.ip)
+    return _quality_step(arguments, field)
 
 
 class _ListFile(os.PathLike[str]):
-    """Says that a string names a file, and is no entry. ``pathlib`` would damage a URL."""
+    """Marks a string as the path of a blocklist file rather than as a blocklist entry.
+
+    ``pathlib.Path`` cannot serve as the marker, because its normalization would corrupt a URL.
+    """
 
     def __init__(self, path: str) -> None:
         self._path = path
@@ -239,18 +252,23 @@ class _ListFile(os.PathLike[str]):
         return self._path
 
 
-def _quality_step(given: argparse.Namespace, field: str) -> steps.Quality:
+def _quality_step(arguments: argparse.Namespace, field: str) -> steps.Quality:
     from mrcore.corpus.quality_rules import quality_rules
     from mrcore.plan.stop_words import read_words
 
-    words = None if given.stop_words is None else list(map(os.fsdecode, read_words(given.stop_words)))
-    settings = dict([one.partition("=")[::2] for one in given.set])
-    return steps.Quality(quality_rules([*filter(None, given.rules.split(","))], settings, words, given.words), field)
+    words = None if arguments.stop_words is None else list(map(os.fsdecode, read_words(arguments.stop_words)))
+    settings = dict([setting.partition("=")[::2] for setting in arguments.set])
+    return steps.Quality(
+        quality_rules([*filter(None, arguments.rules.split(","))], settings, words, arguments.words), field
+    )
 
 
 def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
+    """Returns the plan node that reads the command's input documents from ``paths``."""
     if arguments.whole_files and arguments.format is not None:
-        raise UsageError("--whole-files takes each file as it is: omit --format")
+        raise UsageError(
+            "--format cannot be used with --whole-files, which reads each file as one document: omit --format"
+        )
     if arguments.verb == "rewrite" and (arguments.keep_html or arguments.headers):
         if arguments.whole_files or arguments.format not in (None, "warc"):
             raise UsageError("--keep-html and --headers apply to WARC files: omit them, or --format and --whole-files")
@@ -266,6 +284,7 @@ def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
 
 
 def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | None, field: str | None) -> Node:
+    """Returns the plan node that reads documents in the format ``form``, or in a detected format if it is None."""
     files = sources.documents_in(
         paths,
         form,
@@ -280,6 +299,7 @@ def _files_of(arguments: argparse.Namespace, paths: Sequence[str], form: str | N
 
 
 def _print_rows(result: JobResult) -> None:
+    """Prints the result of ``mrcore stats`` as a table."""
     from mrcore.cli.printing.tables import table
 
     def cell(value: object, is_key: bool) -> str:
@@ -298,6 +318,7 @@ def _print_rows(result: JobResult) -> None:
 
 
 def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
+    """Returns a one-line summary of how many documents the command wrote, changed and removed."""
     written = counters["records_out"]
     removed = counters["documents_removed"]
     changed = counters["documents_changed"]
@@ -305,17 +326,19 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
     if arguments.verb == "mix":
         return f"{counters['tokens_out']:,} tokens of {written:,} documents written"
     if arguments.verb in ("tokenize", "extract"):
-        said = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
-        said += f"{written:,} documents written" + (f", and {removed:,} removed" if removed else "")
+        summary = f"{counters['tokens_out']:,} tokens of " if arguments.writes_tokens else ""
+        summary += f"{written:,} documents written" + (f", and {removed:,} removed" if removed else "")
     elif arguments.verb == "rewrite":
-        said = f"{changed:,} of {total:,} documents changed, and {removed:,} removed"
+        summary = f"{changed:,} of {total:,} documents changed, and {removed:,} removed"
     elif arguments.verb == "mask":
-        said = f"{counters.get('addresses_masked', 0):,} addresses replaced, and {written:,} documents written"
+        summary = f"{counters.get('addresses_masked', 0):,} addresses replaced, and {written:,} documents written"
     else:
-        said = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
+        summary = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
         if changed:
-            said += f", and lines of {changed:,} more"
+            summary += f", and lines of {changed:,} more"
     if arguments.mark or not removed + changed:
-        return said
-    folder = arguments.report or (None if arguments.single else arguments.output)
-    return f"{said}: " + (f"see {shown(os.path.join(folder, '_removed.jsonl'))}" if folder else "-o DIR lists them")
+        return summary
+    report_directory = arguments.report or (None if arguments.single else arguments.output)
+    return f"{summary}: " + (
+        f"see {shown(os.path.join(report_directory, '_removed.jsonl'))}" if report_directory else "-o DIR lists them"
+    )

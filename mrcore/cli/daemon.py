@@ -1,4 +1,4 @@
-"""What verbs share that run until they are stopped: a log on standard error, and an end in order."""
+"""Logging to standard error and graceful shutdown, for commands that run until they are stopped."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ _writing = threading.Lock()
 
 
 class Service(Protocol):
-    """Something that works in threads of its own."""
+    """A server that runs in its own background threads."""
 
     @property
     def is_alive(self) -> bool:
-        """Whether it works. It ends by itself only for a defect, which it has noted."""
+        """Whether the service is running. It stops by itself only after an internal error, which it logs."""
         ...
 
     def close(self) -> None:
-        """Ends it in order."""
+        """Shuts the service down gracefully."""
         ...
 
 
@@ -38,25 +38,25 @@ S = TypeVar("S", bound=Service)
 
 def serve(
     arguments: argparse.Namespace,
-    make: Callable[[Callable[[str], None]], S],
+    start_service: Callable[[Callable[[str], None]], S],
     finish: Callable[[S], None] = lambda service: None,
     is_done: Callable[[S], bool] = lambda service: False,
 ) -> int:
-    """Runs a service until a signal asks this process to end; returns the exit status.
+    """Runs a service until the process receives a stop signal, and returns the exit status.
 
     Args:
-        make: starts it; gets what takes lines for its log.
-        finish: is called between the signal and the end of the service.
-        is_done: is asked twice a second whether the service should end without a signal.
+        start_service: starts the service. It receives the function that writes a log line.
+        finish: called after the signal and before the service is closed.
+        is_done: polled twice a second; returns whether the service should stop without a signal.
     """
-    service = make(write_line)
+    service = start_service(write_line)
     try:
         while service.is_alive:
             if is_done(service):
                 return 0
             time.sleep(LOOK_S)
     except KeyboardInterrupt:
-        arguments.requests.hold()  # the request was heard, and must not come again while the service ends
+        arguments.requests.hold()  # do not raise Stopped again during the shutdown
         finish(service)
         write_line("stopping")
         return 0
@@ -66,9 +66,9 @@ def serve(
 
 
 def write_line(text: str) -> None:
-    """Writes a text into the log. Any thread may call this: lines are in the order of their stamps.
+    """Logs text to standard error. Thread-safe: lines appear in timestamp order.
 
-    Each line of the text gets a stamp of its own, because one without would lose its place when logs are merged.
+    Each line of the text gets its own timestamp, so that it keeps its position when logs are merged.
     """
     from mrcore.net.process_clock import process_clock
 
@@ -77,9 +77,10 @@ def write_line(text: str) -> None:
 
 
 def log_line(clock: ProcessClock, text: str) -> str:
-    """Returns a line of a log that is written now. Lines of several machines are in causal order when they are sorted.
+    """Returns ``text`` prefixed with a hybrid clock timestamp.
 
-    If the clock of this machine is too wrong for that, the line says so.
+    Sorting such lines from several machines puts them in causal order. If this machine's clock is too far off for that,
+    the line also shows the clock offset.
     """
     from mrcore.executors.coordinator.clock_watch import offset_text
 

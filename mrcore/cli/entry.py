@@ -1,4 +1,4 @@
-"""Runs the command from start to end. It begins to handle signals before it loads anything else."""
+"""The process entry point. Installs the signal handlers before it imports the rest of mrcore."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from typing import NoReturn
 
 _YOUNG_OBJECTS = 50_000
-"""New objects between two collections. With Python's own number, the objects of the imports are gone through often."""
+"""Allocations between garbage collections. With Python's default, objects created by imports are scanned often."""
 
 
 def entry() -> NoReturn:
@@ -26,27 +26,31 @@ def entry() -> NoReturn:
 
     try:
         status: object = main(requests=requests)
-    except SystemExit as end:  # after --help, or for bad usage
-        status = end.code
+    except SystemExit as system_exit:  # after --help, or for bad usage
+        status = system_exit.code
     leave(requests, status)
 
 
 def leave(requests: Requests, status: object) -> NoReturn:
-    """Ends the process of a command that has come to an exit status."""
+    """Exits the process with ``status``, skipping interpreter shutdown where that is safe."""
     requests.hold()
     requests.status = status if isinstance(status, int) else 0
     try:
         sys.stderr.flush()
-    except (AttributeError, OSError, ValueError):  # unlike Python, we do not count unwritable notes as a failure
+    except (AttributeError, OSError, ValueError):  # unlike Python, do not fail if stderr is unwritable
         sys.stderr = None
-    # The modules of a user's job may have registered functions for the end, and one removes the copies of pipes.
+    # A normal exit is needed if atexit handlers may exist: a user's job can register some, and mrcore registers one to
+    # delete its temporary copies of piped input.
     if "mrcore.cli.jobs.run" not in sys.modules and "mrcore.formats.discovery.held_files" not in sys.modules:
         _leave_at_once(requests.status)
     sys.exit(requests.status)
 
 
 def _leave_at_once(status: int) -> None:
-    """Ends this process without taking Python apart, which takes as long as a small job. Returns if output is left."""
+    """Exits the process without interpreter shutdown, which takes as long as a small job.
+
+    Returns without exiting if standard output cannot be flushed.
+    """
     pool = sys.modules.get("mrcore.executors.local.pool")
     if pool is not None:
         pool.close_worker_pool()

@@ -1,8 +1,8 @@
-"""Runs the command: turns arguments into an exit status.
+"""Runs a command line, and turns its errors into a message and an exit status.
 
-Data goes to standard output, everything else to standard error. An error is one line,
-``mrcore: what: where: what to do``. Tracebacks of mrcore's own code are shown only with ``-v``. Each verb is a module
-of this package with ``add_parser`` and ``run``, which import the rest of mrcore when the verb is used.
+Data goes to standard output, everything else to standard error. An error is one line, ``mrcore: what: where: what to
+do``. Tracebacks of mrcore's own code are shown only with ``-v``. Each command (``verb`` in the code) is a module of
+this package with ``add_parser`` and ``run``, and imports the rest of mrcore only when it is used.
 """
 
 from __future__ import annotations
@@ -31,39 +31,39 @@ if TYPE_CHECKING:
 
     Perform = Callable[[argparse.Namespace, set[int]], int]
 
-_TABLES = (".csv", ".csv.gz", ".parquet")  # files of which the lines or words are seldom meant
-_SIGINT = 2  # the module `signal` takes longer to load than the help page to print
+_TABLES = (".csv", ".csv.gz", ".parquet")  # users rarely intend to process these as plain text
+_SIGINT = 2  # importing `signal` takes longer than printing the help page
 
 
 def main(argv: list[str] | None = None, requests: Requests | None = None, instead: Perform | None = None) -> int:
     """Runs the command and returns its exit status: 0, or a status that :mod:`mrcore.errors` defines.
 
     Args:
-        argv: the words of the command; by default those of this process.
-        requests: receives the signals that ask the command to end, if the process belongs to the command alone.
-        instead: takes the place of :func:`perform`.
+        argv: the command-line arguments; by default those of this process.
+        requests: the stop signal handler, if the command owns the process.
+        instead: a function to call in place of :func:`perform`.
     """
-    requests = requests or Requests()  # this one receives no signals
+    requests = requests or Requests()  # not installed, so it receives no signals
     try:
         requests.let_go()
         status = _run(argv, requests, instead or perform)
         requests.hold()
-    except JobDetached as left:
+    except JobDetached as detached:
         requests.hold()
-        status = _fail("".join(["the job continues on the cluster", *getattr(left, "__notes__", ())]), 0)
+        status = _fail("".join(["the job continues on the cluster", *getattr(detached, "__notes__", ())]), 0)
     except KeyboardInterrupt as interrupt:
         requests.hold()
-        number = interrupt.number if isinstance(interrupt, Stopped) else _SIGINT
-        text = "interrupted" if number == _SIGINT else "terminated"
-        status = _fail("".join([text, *getattr(interrupt, "__notes__", ())]), 128 + number)
+        signal_number = interrupt.number if isinstance(interrupt, Stopped) else _SIGINT
+        text = "interrupted" if signal_number == _SIGINT else "terminated"
+        status = _fail("".join([text, *getattr(interrupt, "__notes__", ())]), 128 + signal_number)
     return status
 
 
 def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Does what a command line says, and returns the exit status.
+    """Runs a parsed command line and returns the exit status.
 
     Args:
-        closed: the standard descriptors that were closed when the process began.
+        closed: the standard file descriptors that were closed when the process started.
     """
     has_urls = any(":/" in word for word in arguments.command)
     if has_urls or "kafka_config" in arguments:
@@ -75,6 +75,7 @@ def perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _perform_with_servers(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Validates and applies the Kafka and PostgreSQL options, runs the command and returns its exit status."""
     from mrcore.cli.arguments.server_options import names_server
     from mrcore.cli.servers.usage import check_servers
 
@@ -83,7 +84,8 @@ def _perform_with_servers(arguments: argparse.Namespace, closed: set[int]) -> in
         from mrcore.cli.servers.datasets import use_kafka_config
 
         use_kafka_config(arguments.kafka_config)
-    inputs = () if "job_arguments" in arguments else getattr(arguments, "paths", ())  # which the user's code reads
+    # A Python job reads its paths itself.
+    inputs = () if "job_arguments" in arguments else getattr(arguments, "paths", ())
     if not names_server(*inputs, getattr(arguments, "output", None)):
         return _perform(arguments, closed)
     from mrcore.cli.servers.flags import naming_flags
@@ -93,6 +95,7 @@ def _perform_with_servers(arguments: argparse.Namespace, closed: set[int]) -> in
 
 
 def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
+    """Configures object stores, prepares the process, runs the command and returns its exit status."""
     if has_urls := any(":/" in word for word in arguments.command):
         from mrcore.cli.arguments.store_urls import check_urls
 
@@ -101,14 +104,14 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
         from mrcore.storage.stores.settings import configure_from_text
 
         configure_from_text(text)
-    if arguments.verb != "submit":  # whose job runs elsewhere
+    if arguments.verb != "submit":  # a submitted job runs in the service
         _get_ready(arguments)
         _skip_reports(arguments)
         if has_urls:
             from mrcore.cli.arguments.store_urls import start_workers
 
             start_workers(arguments)
-    first_path = "".join(getattr(arguments, "paths", ())[:1])  # sort replaces them
+    first_path = "".join(getattr(arguments, "paths", ())[:1])  # saved now, because sort replaces the paths
     status: int = _run_verb(arguments, closed)
     if sys.stdout is not None:
         write_out()
@@ -120,11 +123,14 @@ def _perform(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb; once more with the types of all rows, if those of the sample fail it."""
+    """Runs the command and returns its exit status.
+
+    If it fails because column types inferred from a sample were wrong, it is rerun with types inferred from all rows.
+    """
     from mrcore.base.notes import without_repeated_notes
 
     arguments.inferences = {}  # rows_of() adds one for each table
-    given = dict(vars(arguments))  # verbs change their arguments
+    original_arguments = dict(vars(arguments))  # commands modify their arguments
     notes: set[str] = set()
 
     def run() -> int:
@@ -133,7 +139,7 @@ def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
         return status
 
     def rerun() -> int:
-        vars(arguments).update(given, is_widened=True)
+        vars(arguments).update(original_arguments, is_widened=True)
         return run()
 
     try:
@@ -147,7 +153,10 @@ def _run_verb(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _skip_reports(arguments: argparse.Namespace) -> None:
-    """Removes an output's reports from the paths. Readers do so too, but a verb makes several, and each has a note."""
+    """Removes the report files of an earlier job's output from ``arguments.paths``.
+
+    Readers skip them too, but a command creates several readers, and each would print its own note.
+    """
     if len(getattr(arguments, "paths", ())) > 1 and not getattr(arguments, "all_files", True):
         from mrcore.formats.discovery.paths import text_paths
 
@@ -161,7 +170,7 @@ def _load_msgspec() -> None:
     mrcore's own structs do not need that package, but those of a user's job might.
     """
     if "typing_extensions" not in sys.modules:
-        sys.modules["typing_extensions"] = None  # type: ignore[assignment]  # an import of it fails
+        sys.modules["typing_extensions"] = None  # type: ignore[assignment]  # makes importing it fail
         try:
             import msgspec  # noqa: F401
         finally:
@@ -169,9 +178,10 @@ def _load_msgspec() -> None:
 
 
 def _get_ready(arguments: argparse.Namespace) -> None:
+    """Speeds up later imports, and enables the lookup of input files on cluster workers if needed."""
     from mrcore.base.importing import install_finder
 
-    install_finder()  # which loads the modules of the job faster
+    install_finder()  # loads the job's modules faster
     is_native = "paths" in arguments and "job_arguments" not in arguments
     if arguments.requests.is_installed and is_native and getattr(arguments, "needs_msgspec", True):
         _load_msgspec()
@@ -179,12 +189,13 @@ def _get_ready(arguments: argparse.Namespace) -> None:
         from mrcore.cli.arguments.options import place_of
         from mrcore.distributed.driver.input_finder import look_through
 
-        look_through(place_of(arguments))  # input may be on the disks of its workers
+        look_through(place_of(arguments))  # the input may be on the workers' disks
     elif "MRCORE_COORDINATOR" in os.environ:
         _look_for_remote_files(arguments)
 
 
 def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
+    """Parses the command line and passes it to ``run``. Prints any error, and returns the exit status."""
     verbose = False
     failure_status = 0
     words = sys.argv[1:] if argv is None else argv
@@ -205,7 +216,7 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         arguments.command = ("mrcore", *words)
         arguments.requests = requests
         verbose = getattr(arguments, "verbose", False)
-        failure_status = getattr(arguments, "failure_status", 0)  # of a command that has one for all errors
+        failure_status = getattr(arguments, "failure_status", 0)  # set by commands that use one status for all errors
         return run(arguments, closed)
     except UserCodeError as error:
         if error.user_traceback:
@@ -218,7 +229,7 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
     except MrcoreError as error:
         return fail(str(error), error.exit_code, error)
     except BrokenPipeError:
-        return 0  # the reader of our output has enough, as `head` does
+        return 0  # the reader closed the pipe early, as `head` does
     except MemoryError as error:
         return fail("out of memory: lower --memory or -j", BudgetError.exit_code, error)
     except Exception as error:
@@ -232,9 +243,9 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
 
 
 def _open_standard_descriptors() -> set[int]:
-    """Returns which of the descriptors 0, 1 and 2 were closed.
+    """Reopens any closed descriptor among 0, 1 and 2 on /dev/null, and returns those that were closed.
 
-    They are opened on /dev/null, because otherwise a data file could get their number.
+    Otherwise a data file could be opened with one of these numbers.
     """
     closed = set()
     for fd in (0, 1, 2):
@@ -250,7 +261,7 @@ def _open_standard_descriptors() -> set[int]:
 
 
 def _look_for_remote_files(arguments: argparse.Namespace) -> None:
-    """Lets verbs that have no option for a cluster, such as ``head``, read files on the disks of its workers."""
+    """Lets commands without cluster options, such as ``head``, read files on the disks of cluster workers."""
     from mrcore.storage.inputs.remote_files import host_and_place
 
     if any(host_and_place(os.fsencode(path)) for path in getattr(arguments, "paths", ())):
@@ -260,6 +271,7 @@ def _look_for_remote_files(arguments: argparse.Namespace) -> None:
 
 
 def _fail(text: str, status: int, error: Exception | None = None) -> int:
+    """Prints an error message, after the traceback of ``error`` if given, and returns ``status``. Hides secrets."""
     from mrcore.base.urls import without_secrets
 
     if error is not None:

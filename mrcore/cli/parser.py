@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 
 Commands: TypeAlias = "argparse._SubParsersAction[Parser]"
 WIDTH = 79
-"""Of help pages, on any terminal."""
+"""The width of help pages in columns, regardless of the terminal."""
 SHORT_HELP_LINES = 60
-"""The most lines of a command's ``--help``: two screens."""
+"""The maximum length of a command's ``--help`` page: two screens."""
 _HELP = ("-h", "--help")
 _SHARED_SUBJECTS = (  # the groups of options that a short page leaves out
     "output", "input", "CSV", "Parquet and Arrow", "execution", "fault tolerance", "cluster", "Kafka and PostgreSQL",
@@ -26,7 +26,7 @@ _SHARED_SUBJECTS = (  # the groups of options that a short page leaves out
 
 
 class Unstated(str):
-    """The default of an option, where it matters whether the user has written that same value."""
+    """Marks an option's default, to distinguish it from the same value passed explicitly by the user."""
 
     __slots__ = ()
 
@@ -37,10 +37,10 @@ class Parser(argparse.ArgumentParser):
     Attributes:
         summary: one line, for the list of commands.
         examples: shell lines. By default, the first example of each subcommand.
-        common: takes the options that are listed first.
-        featured: options that ``--help`` shows, although they are in a group that only ``--help-all`` shows whole.
-        optional_numbers: options whose number may be left out, each with its default.
-        parse_words: parses the words after the command's name, if argparse's rules do not apply to them.
+        common: the group of options that is listed first.
+        featured: options that ``--help`` shows even when it hides the rest of their group.
+        optional_numbers: (flag, default) pairs for options whose numeric value may be omitted.
+        parse_words: a custom parser for the arguments after the command name, if argparse's rules do not apply.
     """
 
     def __init__(self, *, is_grouped: bool = False, help_flags: Sequence[str] = _HELP, **settings: Any) -> None:
@@ -67,7 +67,7 @@ class Parser(argparse.ArgumentParser):
         return self.add_subparsers(title="commands", dest="action", metavar="COMMAND", prog=self.prog)
 
     def format_help(self) -> str:
-        """Returns the page of ``--help``. A long one keeps the command's own options, and the notes that fit."""
+        """Returns the ``--help`` page. If it is too long, shared options and then trailing notes are dropped."""
         page = self.format_help_all()
         if page.count("\n") <= SHORT_HELP_LINES:
             return page
@@ -90,7 +90,10 @@ class Parser(argparse.ArgumentParser):
         return self._page((), _paragraphs(self.epilog))
 
     def _page(self, hidden: Container[argparse.Action], notes: Sequence[str]) -> str:
-        """Texts are laid out only here, so that jobs do not pay for it at start-up."""
+        """Returns a help page that omits the ``hidden`` options and ends with ``notes``.
+
+        Text is wrapped only here, so that jobs do not pay for it at start-up.
+        """
         import textwrap
 
         examples = self.examples or "\n".join([inner.examples.partition("\n")[0] for inner in below(self).values()])
@@ -101,7 +104,8 @@ class Parser(argparse.ArgumentParser):
         for group in self._action_groups:
             formatter.start_section(group.title)
             for action in group._group_actions:
-                if action not in hidden and not isinstance(action, _HelpAll):  # a shortened page ends with that
+                # A shortened page mentions --help-all in its last note.
+                if action not in hidden and not isinstance(action, _HelpAll):
                     formatter.add_argument(action)
             formatter.end_section()
         formatter.add_text("\n\n".join(notes))
@@ -113,25 +117,28 @@ class Parser(argparse.ArgumentParser):
         raise UsageError(f"bad usage: {message}{see} '{self.prog} --help'")
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
+        """Rejects a value that is not among the action's choices, and suggests a synonym or a close match."""
         if action.choices is None or value in action.choices:
             return
         from mrcore.cli.guesses.equivalents import SYNONYMS
 
-        known = [str(choice) for choice in action.choices]
-        meant = next((name for name in SYNONYMS.get(str(value), "").split() if name in known), str(value))
-        choose = did_you_mean(meant, known) or f": choose one of {', '.join(known)}"
+        choices = [str(choice) for choice in action.choices]
+        intended = next((name for name in SYNONYMS.get(str(value), "").split() if name in choices), str(value))
+        suggestion = did_you_mean(intended, choices) or f": choose one of {', '.join(choices)}"
         if isinstance(action, argparse._SubParsersAction):
-            raise argparse.ArgumentError(None, f"unknown command {value!r}{choose}")
-        raise argparse.ArgumentError(action, f"invalid choice: {value!r}{choose}")
+            raise argparse.ArgumentError(None, f"unknown command {value!r}{suggestion}")
+        raise argparse.ArgumentError(action, f"invalid choice: {value!r}{suggestion}")
 
 
 class _HelpAll(argparse._HelpAction):
+    """The argparse action for ``--help-all``."""
+
     def __call__(self, parser: argparse.ArgumentParser, *unused: object, **unused_named: object) -> None:
         parser.exit(print_help(parser, is_complete=True))
 
 
 def _paragraphs(text: str | None) -> list[str]:
-    """Returns the paragraphs of a text, wrapped. One with indented lines is a table, and keeps its layout."""
+    """Returns the wrapped paragraphs of a text. A paragraph with indented lines is a table and is left unchanged."""
     import textwrap
 
     return [
@@ -141,7 +148,7 @@ def _paragraphs(text: str | None) -> list[str]:
 
 
 def add_command(
-    under: Commands,
+    commands: Commands,
     usage: str,
     summary: str,
     examples: str = "",
@@ -154,14 +161,14 @@ def add_command(
     """Adds a subcommand and returns its parser.
 
     Args:
-        usage: its name and its operands.
+        usage: the command name followed by its operands.
         notes: paragraphs for the end of the help page.
-        about: replaces the summary on its own help page.
-        is_grouped: it has so many options that they are listed in titled groups.
-        help_flags: the options that print its help.
+        about: replaces the summary on the command's own help page.
+        is_grouped: whether to list the options in titled groups, for commands with many options.
+        help_flags: the options that print the help.
     """
     name, _, operands = usage.partition(" ")
-    parser = under.add_parser(
+    parser = commands.add_parser(
         name,
         help=summary,
         usage=f"%(prog)s {operands}",
@@ -185,8 +192,8 @@ def below(parser: argparse.ArgumentParser) -> dict[str, Parser]:
     """Returns the parsers of the subcommands by name."""
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            found: dict[str, Parser] = action.choices
-            return found
+            parsers: dict[str, Parser] = action.choices
+            return parsers
     return {}
 
 

@@ -1,4 +1,4 @@
-"""Parses the command line. If something is mistyped, the error suggests what it may have been."""
+"""Parses the command line, and suggests corrections for mistyped commands and options."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ _PACKAGES = {
     "service": "service",
     "tools": "tools",
 }
-"""The package for each subject of the help page. The verbs for corpora share one module instead."""
+"""The package for each section of the help page. The corpus commands share one module instead."""
 _VERBS = {
     verb: f"{_PACKAGES[subject]}.{verb}" if subject in _PACKAGES else "corpus"
     for subject, verbs in COMMANDS.items()
     for verb in verbs
 } | {"top": "text.wordcount", "help": "tools.help_verb"}
-"""The module of each verb, relative to this package."""
-_NEED_ALL = ("completion", "help")  # verbs that tell of all others
+"""The module of each command, relative to this package."""
+_NEED_ALL = ("completion", "help")  # these commands need the parsers of all other commands
 
 
 class _TopParser(Parser):
@@ -49,7 +49,7 @@ def build_parser(verb: str | None = None) -> Parser:
     """Returns the parser of the whole command line.
 
     Args:
-        verb: the only one that is needed, which saves the time to load the others.
+        verb: if given, only this command is loaded, which saves start-up time.
     """
     needs_all = verb is None or verb in _NEED_ALL
     parser = _TopParser(prog="mrcore", description=ABOUT)
@@ -61,10 +61,11 @@ def build_parser(verb: str | None = None) -> Parser:
 
 
 def parse(given: Sequence[str]) -> argparse.Namespace:
-    """Returns the arguments of a command line. Their ``run`` is the function that runs the command.
+    """Parses a command line. The ``run`` attribute of the result is the function that runs the command.
 
     Raises:
-        UsageError: the command line is not valid. If it is one of another tool, the message has the equivalent.
+        UsageError: the command line is invalid. If it uses another tool's syntax, the message gives the mrcore
+            equivalent.
         SystemExit: the user asked for help or the version, and it was printed.
     """
     parser = build_parser(given[0] if given and given[0] in _VERBS else None)
@@ -86,60 +87,65 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         raise UsageError(advice) from None
 
 
-def parse_with(parser: Parser, given: Sequence[str]) -> argparse.Namespace:
-    """Does what :func:`parse` does, with a parser that has been built, and without advice from other tools."""
-    cut = given.index("--") if "--" in given else len(given)
-    named, start = _command_in(parser, given)
+def parse_with(parser: Parser, argv: Sequence[str]) -> argparse.Namespace:
+    """Parses ``argv`` with an existing parser. Unlike :func:`parse`, does not translate other tools' syntax."""
+    options_end = argv.index("--") if "--" in argv else len(argv)
+    command_parser, start = _command_in(parser, argv)
     try:
-        if named.parse_words is not None:
-            arguments = named.parse_words(named, given[start:])
-            if start > 1:  # the options of submit may also stand before its verb
-                outer = below(parser)[given[0]].parse_args(given[1 : start - 1])
-                arguments = argparse.Namespace(**vars(outer) | vars(arguments) | {"action": given[start - 1]})
-            arguments.verb = given[0]
+        if command_parser.parse_words is not None:
+            arguments = command_parser.parse_words(command_parser, argv[start:])
+            if start > 1:  # options of submit may also precede its subcommand
+                outer = below(parser)[argv[0]].parse_args(argv[1 : start - 1])
+                arguments = argparse.Namespace(**vars(outer) | vars(arguments) | {"action": argv[start - 1]})
+            arguments.verb = argv[0]
             arguments.parser = parser
             return _with_executor(arguments)
         # argparse puts all paths before the first option into `paths`, and does not recognise those after it.
-        arguments, more = parser.parse_known_args(_with_count(_with_numbers(named, given[:cut])))
-        chosen = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
-        _check_unknown(chosen, arguments, [*more, *([] if "paths" in arguments else given[cut + 1 :])])
+        arguments, leftovers = parser.parse_known_args(_with_count(_with_numbers(command_parser, argv[:options_end])))
+        selected_parser = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
+        _check_unknown(
+            selected_parser, arguments, [*leftovers, *([] if "paths" in arguments else argv[options_end + 1 :])]
+        )
     except SystemExit:  # argparse has printed the help or the version
         if sys.stdout is not None:
             write_out()
         raise
     if "job_arguments" in arguments:
-        arguments.paths = [*arguments.paths, *more]
-        if arguments.verb not in ("stream", "view"):  # which cannot follow standard input
+        arguments.paths = [*arguments.paths, *leftovers]
+        if arguments.verb not in ("stream", "view"):  # these two cannot follow standard input
             arguments.paths = arguments.paths or ["-"]
-        arguments.job_arguments = given[cut + 1 :]
+        arguments.job_arguments = argv[options_end + 1 :]
     elif "paths" in arguments:
-        arguments.paths = [*arguments.paths, *more, *given[cut + 1 :]] or ["-"]
+        arguments.paths = [*arguments.paths, *leftovers, *argv[options_end + 1 :]] or ["-"]
     arguments.parser = parser
-    if "run" not in arguments:  # only `mrcore` or `mrcore jobs`
-        arguments.run = lambda arguments, closed: print_help(chosen)
+    if "run" not in arguments:  # no subcommand, as in a bare `mrcore` or `mrcore jobs`
+        arguments.run = lambda arguments, closed: print_help(selected_parser)
     return _with_executor(arguments)
 
 
 def _command_in(parser: Parser, words: Sequence[str]) -> tuple[Parser, int]:
-    """Returns the parser of the innermost command that the words name, and the index of the word behind its name."""
+    """Returns the parser of the innermost subcommand in ``words``, and the index of the word after its name."""
     start = 0
-    at = 0
-    while at < len(words) and below(parser):
-        option = parser._option_string_actions.get(words[at].partition("=")[0])
-        if words[at] in below(parser):
-            parser = below(parser)[words[at]]
-            start = at + 1
-            at = start
+    index = 0
+    while index < len(words) and below(parser):
+        option = parser._option_string_actions.get(words[index].partition("=")[0])
+        if words[index] in below(parser):
+            parser = below(parser)[words[index]]
+            start = index + 1
+            index = start
         elif option is not None and start:
-            at += 1 if option.nargs == 0 or "=" in words[at] else 2
+            index += 1 if option.nargs == 0 or "=" in words[index] else 2
         else:
             break
     return parser, start
 
 
-def _with_numbers(named: Parser, words: Sequence[str]) -> list[str]:
-    """Gives an option with an optional number its default if none follows, so that it takes no path."""
-    defaults = dict(named.optional_numbers)
+def _with_numbers(parser: Parser, words: Sequence[str]) -> list[str]:
+    """Returns ``words`` with defaults filled in for omitted optional numbers, as in ``--near=0.8``.
+
+    Otherwise argparse would consume a following path as the option's value.
+    """
+    defaults = dict(parser.optional_numbers)
     return [
         f"{word}={defaults[word]}" if word in defaults and not re.fullmatch(r"-?\d*[.,]?\d+%?", following) else word
         for word, following in zip(words, [*words[1:], ""], strict=False)
@@ -147,7 +153,7 @@ def _with_numbers(named: Parser, words: Sequence[str]) -> list[str]:
 
 
 def _with_count(words: list[str]) -> list[str]:
-    """Makes ``head -5`` mean ``head -n 5``, unless a file has that name."""
+    """Rewrites ``head -5`` as ``head --rows=5``, unless a file named ``-5`` exists."""
     if words[:1] == ["head"] and words[1:] and re.fullmatch(r"-[0-9]+", words[1]) and not os.path.lexists(words[1]):
         return ["head", f"--rows={words[1][1:]}", *words[2:]]
     return words
@@ -160,12 +166,13 @@ def _with_executor(arguments: argparse.Namespace) -> argparse.Namespace:
     return arguments
 
 
-def _check_unknown(parser: argparse.ArgumentParser, arguments: argparse.Namespace, more: Sequence[str]) -> None:
-    unknown = [word for word in more if (word.startswith("-") and word != "-") or "paths" not in arguments]
+def _check_unknown(parser: argparse.ArgumentParser, arguments: argparse.Namespace, leftovers: Sequence[str]) -> None:
+    """Raises UsageError if the words that argparse left over include an unknown option or an unexpected operand."""
+    unknown = [word for word in leftovers if (word.startswith("-") and word != "-") or "paths" not in arguments]
     if not unknown:
         return
     if not unknown[0].startswith("-"):
         parser.error(f"unexpected argument: {unknown[0]}")
     name = unknown[0].partition("=")[0]
-    known = [flag for action in parser._actions for flag in action.option_strings if flag.startswith("--")]
-    parser.error(f"unknown option {name}{did_you_mean(name, known) if len(name) > 2 else ''}")
+    long_flags = [flag for action in parser._actions for flag in action.option_strings if flag.startswith("--")]
+    parser.error(f"unknown option {name}{did_you_mean(name, long_flags) if len(name) > 2 else ''}")

@@ -1,8 +1,8 @@
-"""The process of a job that the service has accepted: the command, with a record that lasts from its start to its end.
+"""The process that runs a job submitted to the service, and keeps the job's record from start to end.
 
 The service starts this module and writes a :class:`mrcore.service.job_order.JobOrder` to its standard input. If the job
-has a record already, another process has claimed it, and this one ends at once. Standard output and standard error go
-into the record.
+already has a record, another process has claimed it, and this process exits at once. Standard output and standard error
+are redirected into the record.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 LOOK_S = 0.1
 POLITE_S = 2.0
 PATIENT_S = 10.0
-"""After a request to cancel, the job gets SIGTERM after the first of these times, and is killed after both."""
+"""A cancelled job gets SIGTERM after ``POLITE_S`` seconds, and SIGKILL after another ``PATIENT_S``."""
 
 
 class ServedJob:
-    """Runs the command of an order, and ends its record."""
+    """Runs the command of a submitted job, and writes the outcome to the job's record."""
 
     def __init__(self, order: JobOrder, record: ServedRecord) -> None:
         self._order = order
@@ -39,24 +39,26 @@ class ServedJob:
         self._ending = threading.Lock()
 
     def run(self, requests: Requests) -> int:
-        """Returns the exit status."""
+        """Runs the job on behalf of its submitter, records the outcome and returns the exit status."""
         from mrcore.cli.main import main
         from mrcore.storage.outputs.output_owners import Submitter, act_for
 
         act_for(Submitter(self._order.owner, self._order.is_admin))
-        os.environ["TRACEPARENT"] = self._order.traceparent  # not that of the service's own start
+        os.environ["TRACEPARENT"] = self._order.traceparent  # replaces the trace context inherited from the service
         status = main(self._order.words, requests, self._perform)
         self._finish(status)
         return status
 
     def _perform(self, arguments: argparse.Namespace, closed: set[int]) -> int:
+        """Sets up the job's directory and environment, checks its inputs, runs it and returns the exit status."""
         from mrcore.cli.main import perform
         from mrcore.cli.served_inputs import check_inputs
         from mrcore.service.job_variables import load_variables
         from mrcore.storage.filesystem.files import reading
 
         arguments.record = self._record
-        arguments.is_distrusted = self._order.submission.bundle is None  # NAME must not call what the file has imported
+        # Without a bundle, the NAME in FILE.py:NAME must be a job, not any callable that the file imports.
+        arguments.is_distrusted = self._order.submission.bundle is None
         threading.Thread(target=self._wait_for_cancel, name="mrcore-cancel", daemon=True).start()
         try:
             if (cwd := self._order.submission.cwd) is not None:
@@ -67,7 +69,7 @@ class ServedJob:
             if "job" in arguments:
                 self._compare_libraries(arguments.job)
             elif getattr(arguments, "executor", "") == "local" and arguments.verb != "streaming":
-                # The thread prevents a fork.
+                # Start the workers early, because this process cannot fork while the cancel thread runs.
                 from mrcore.executors.local.early import start_for_native
 
                 start_for_native(arguments.paths, arguments.workers)
@@ -81,7 +83,7 @@ class ServedJob:
             raise
 
     def _compare_libraries(self, job: str) -> None:
-        """Warns of libraries that have another version here than at the submitter."""
+        """Warns about libraries whose version on this machine differs from the submitter's."""
         import msgspec
 
         from mrcore.cli.printing.output import write_note
@@ -90,13 +92,19 @@ class ServedJob:
         from mrcore.storage.filesystem.small_files import read_beginning
 
         path = os.path.join(os.path.dirname(job.partition(".py:")[0]), LIBRARIES_FILE)
-        with contextlib.suppress(msgspec.DecodeError):  # another client may have made the bundle
-            sent = msgspec.json.decode(read_beginning(os.fsencode(path), 1 << 20) or b"[]", type=list[Library])
-            for difference in dict.fromkeys(differences(sent[:LIBRARIES_MAX])):
+        with contextlib.suppress(msgspec.DecodeError):  # a different client may have built the bundle
+            submitted_libraries = msgspec.json.decode(
+                read_beginning(os.fsencode(path), 1 << 20) or b"[]", type=list[Library]
+            )
+            for difference in dict.fromkeys(differences(submitted_libraries[:LIBRARIES_MAX])):
                 write_note(warning(*difference, f"the service's machine {os.uname().nodename}"))
 
     def _wait_for_cancel(self) -> None:
-        """Ends a job that does not look for the request itself: it plans, or runs a function in this process."""
+        """Waits for a cancellation request, then stops this process with SIGTERM and finally SIGKILL.
+
+        This covers jobs that do not poll for cancellation, because they are planning or running a user function in this
+        process.
+        """
         while not self._record.cancel_wanted():
             time.sleep(LOOK_S)
         time.sleep(POLITE_S)
@@ -106,24 +114,26 @@ class ServedJob:
         os.killpg(0, signal.SIGKILL)
 
     def _finish(self, status: int) -> None:
+        """Records the job's final state, based on its exit status and any exception that it raised."""
         from mrcore.service.job_variables import remove_variables
 
         error = self._error
-        text = str(error) if isinstance(error, Exception) else f"it ended with status {status}: see its log"
+        text = str(error) if isinstance(error, Exception) else f"the job exited with status {status}: see its log"
         with self._ending:
             if not status:
                 self._record.finish("succeeded")
-                remove_variables(self._order.variables)  # nobody will resume the job
+                remove_variables(self._order.variables)  # a successful job is never resumed
             elif self._record.cancel_wanted():
                 self._record.finish("cancelled", "cancelled: on request")
             elif isinstance(error, KeyboardInterrupt):
                 self._record.finish("interrupted")
             else:
-                told = {"traceback": trace} if (trace := getattr(error, "user_traceback", "")) else {}
-                self._record.finish("failed", text, error_type=type(error).__name__ if error else "", **told)
+                details = {"traceback": trace} if (trace := getattr(error, "user_traceback", "")) else {}
+                self._record.finish("failed", text, error_type=type(error).__name__ if error else "", **details)
 
 
 def _enter() -> None:
+    """Reads a job from standard input and runs it, unless another process has already claimed it."""
     requests = Requests()
     requests.install()
     import msgspec

@@ -1,7 +1,7 @@
-"""Finds the local files that a job of the service will read, and refuses those outside its roots.
+"""Checks that a submitted job reads only local files under the service's allowed roots.
 
-The service has checked each path of the submission. But a folder or a pattern may lead through a link to anywhere, and
-only the job's process has the time to list them.
+The service has already checked each submitted path. But a directory or a glob pattern may contain symlinks to anywhere,
+and listing them is slow, so it is left to the job's process.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-_LISTS = ("against", "domains", "urls")  # options of corpus commands that take folders and patterns
+_LISTS = ("against", "domains", "urls")  # corpus options that accept directories and patterns
 _TOKENIZER_FILES = ("tokenizer.json", "tokenizer_config.json")
 
 
@@ -38,37 +38,43 @@ def check_inputs(arguments: argparse.Namespace, roots: Sequence[str]) -> None:
 
 
 def _files_read(arguments: argparse.Namespace) -> Iterator[str]:
+    """Yields every local file that the command may read."""
     verb = arguments.verb
     paths = _local([path.rpartition("=")[0] for path in arguments.paths] if verb == "mix" else arguments.paths)
-    if verb == "sort":  # whose operands are no patterns and no folders
+    if verb == "sort":  # sort does not expand patterns or directories
         yield from paths
-    elif verb in COMMANDS["corpora"]:  # their readers depend on what they find, so all files count
+    elif verb in COMMANDS["corpora"]:  # the reader depends on the files found, so check them all
         yield from _found([*paths, *_local([path for name in _LISTS for path in getattr(arguments, name, None) or ()])])
         yield from _tokenizer_files(arguments.tokens if verb == "stats" else arguments.tokenizer)
-    elif verb == "run":  # the same holds for a user's program
+    elif verb == "run":  # a user's program may also read any of the files
         yield from _found(paths)
     elif verb == "grep":
         from mrcore.engine.search.sources import Listing, find_sources
 
         listing = Listing(links=arguments.links)
-        yield from [os.fsdecode(one.path) for path in paths for one in find_sources([os.fsencode(path)], listing)]
+        yield from [os.fsdecode(source.path) for path in paths for source in find_sources([os.fsencode(path)], listing)]
         yield from _local(arguments.pattern_files)
     else:
-        is_table = verb != "streaming" and getattr(arguments, "field", "") is not None  # verbs for text have --field
+        # Text commands read a table only with --field.
+        is_table = verb != "streaming" and getattr(arguments, "field", "") is not None
         yield from _found(like(input_paths(arguments, is_table=is_table), paths))
 
 
 def _local(paths: Iterable[str]) -> list[str]:
-    """Leaves out datasets and URLs. The listing of a URL stays below the prefix that was checked."""
+    """Returns the local paths, without standard input, cluster datasets and URLs.
+
+    URLs need no further check, because listing a URL stays under the prefix that the service checked.
+    """
     return [path for path in paths if path != "-" and dataset_of(os.fsencode(path)) is None and not is_url(path)]
 
 
 def _found(paths: Iterable[str | bytes]) -> list[str]:
+    """Expands directories and glob patterns into a list of file paths."""
     return [os.fsdecode(source.path) for source in find_inputs(paths, raw=True)]
 
 
 def _tokenizer_files(path: str | None) -> list[str]:
-    """Returns a tokenizer, and the configuration that is read from beside it."""
+    """Returns the paths of a tokenizer file and of the configuration file in the same directory."""
     if path is None:
         return []
     if os.path.isdir(path):
