@@ -64,24 +64,23 @@ mrcore shuffle --seed 1 -R 4 -o train/ crawl/
 mrcore shuffle names.txt
 """
 _RECORDS = """\
-Kept records are copied unchanged. -o DIR gets a file for each input file, with its name and compression, the list
-_removed.jsonl with the reason for each removal, and the totals in _report.json; --report DIR puts these
-elsewhere.
+Kept records are copied unchanged. -o DIR gets one file per input file, with the same name and compression. It also gets
+_removed.jsonl (the reason for each removal) and _report.json (totals), unless --report DIR puts those elsewhere.
 """
 _MODELS = """\
-NAME is a class, of which each worker makes one object, or a function. It is called with a list of texts, and returns a
+NAME is a function, or a class that each worker instantiates once. It is called with a list of texts, and returns a
 number or a dict for each. Arguments after -- are passed as strings to the class, or to the function after the texts.
 """
 _FUNCTIONS = """\
-NAME is a function, or a class of which each worker makes one object. It is called with each text, and returns the new
+NAME is a function, or a class that each worker instantiates once. It is called with each text, and returns the new
 text, or None to remove the document. Arguments after -- are passed as strings to the class, or last to the function.
 -o DIR gets a file for each input file, _removed.jsonl with each change and removal, and the totals in _report.json.
 """
 _SHARDS = """\
--o DIR gets the shards, each with a .csv.gz that maps its tokens back to the documents, and the reports. A name that
-ends in .bin or .npy is one file of ids, as nanoGPT reads it. Text that spells a special token stays text.
+-o DIR gets the reports and the shards, each with a .csv.gz that maps its tokens back to the documents. If -o ends in
+.bin or .npy, all ids go into one file, as nanoGPT reads it. Special tokens in the input are encoded as plain text.
 """
-_TOKENIZER_HELP = "a tokenizer.json, its folder, or a model such as openai-community/gpt2"
+_TOKENIZER_HELP = "a tokenizer.json, its directory, or a model such as openai-community/gpt2"
 
 
 def add_parser(verbs: Commands) -> None:

@@ -302,18 +302,16 @@ def _print_rows(result: JobResult) -> None:
     """Prints the result of ``mrcore stats`` as a table."""
     from mrcore.cli.printing.tables import table
 
-    def cell(value: object, is_key: bool) -> str:
-        return (
-            "null"
-            if value is None
-            else shown(str(value))
-            if is_key
-            else f"{value:{',' if type(value) is int else '.3f'}}"
-        )
+    def format_value(value: object, is_key: bool) -> str:
+        if value is None:
+            return "null"
+        if is_key:
+            return shown(str(value))
+        return format(value, "," if type(value) is int else ".3f")
 
     if rows := result.elements:
         has_key = next(iter(rows[0])) != "documents"
-        cells = [[cell(value, has_key and not at) for at, value in enumerate(row.values())] for row in rows]
+        cells = [[format_value(value, has_key and not i) for i, value in enumerate(row.values())] for row in rows]
         write_out("\n".join(table(list(map(shown, rows[0])), cells)))
 
 

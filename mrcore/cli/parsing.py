@@ -75,10 +75,11 @@ def parse(given: Sequence[str]) -> argparse.Namespace:
         from mrcore.cli.guesses.advice import for_bad_usage, for_unknown_command
 
         advice = None
-        at = next((at for at, word in enumerate(given) if not word.startswith("-")), 0)
-        if given[at] in _VERBS:
-            flags = below(parser)[given[at]]._option_string_actions
-            verb_first = [given[at], *given[:at], *given[at + 1 :]]  # Miller has its formats before the command
+        verb_index = next((i for i, word in enumerate(given) if not word.startswith("-")), 0)
+        if given[verb_index] in _VERBS:
+            flags = below(parser)[given[verb_index]]._option_string_actions
+            # Miller users put format options before the command.
+            verb_first = [given[verb_index], *given[:verb_index], *given[verb_index + 1 :]]
             advice = for_bad_usage(verb_first, str(error), flags, lambda words: parse_with(parser, words))
         elif str(error).startswith("bad usage: unknown command"):
             advice = for_unknown_command(given)
