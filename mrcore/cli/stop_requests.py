@@ -1,13 +1,11 @@
-"""Handles the signals that ask the command to end, from its start to its end, and loses none.
+"""Handles SIGINT, SIGTERM and SIGHUP for the whole life of a command, without losing a signal.
 
-These signals are SIGINT, SIGTERM and SIGHUP. The first one counts: it raises :class:`Stopped` in the main thread.
-Later ones, which arrive while the job is being stopped, ask for the same thing, but a second Ctrl-C kills the
-process. A request is only noted while modules are loaded at the start, and after the outcome is certain at the end.
-An exception there would come out of an import, or nobody would catch it.
+The first signal raises :class:`Stopped` in the main thread. Signals that arrive while the job is stopping raise nothing
+further, but a second Ctrl-C kills the process. During the initial imports, and once the outcome is decided, a signal is
+only recorded: an exception would interrupt an import, or would not be caught.
 
-Python may drop an exception that a signal handler raises. If a destructor or a callback of the import system is
-running, the exception is "ignored"; and a user's function may catch what it should not. So a timer calls the handler
-again until the main thread is seen to unwind.
+An exception raised by a signal handler can be lost. Python ignores it if a destructor or an import system callback is
+running, and a user function may swallow it. A timer therefore raises it again until the main thread is unwinding.
 """
 
 from __future__ import annotations
@@ -26,7 +24,7 @@ if TYPE_CHECKING:
 _ASKING = (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP)
 _REMIND_S = 0.05
 _SAME_S = 0.1
-"""A second SIGINT that comes so soon was sent by a program to both the process and its group, as timeout(1) does."""
+"""A second SIGINT within this time is a duplicate: programs like timeout(1) signal both a process and its group."""
 
 
 class Stopped(KeyboardInterrupt):
@@ -37,13 +35,13 @@ class Stopped(KeyboardInterrupt):
 
 
 class Requests:
-    """The signals that ask this process to end.
+    """Handles and records the signals that ask this process to stop.
 
     Attributes:
-        number: the first signal; 0: there was none.
-        count: how many signals have come.
-        status: the status with which to exit at once if another request comes; None: do not exit yet.
-        is_installed: whether the process belongs to the command alone, and the signals are handled.
+        number: the number of the first signal, or 0 if none has arrived.
+        count: how many signals have arrived.
+        status: if not None, a further signal exits the process at once with this status.
+        is_installed: whether the handlers are installed, which implies that the command owns the process.
         at_end: functions to call before the process exits, however it exits.
     """
 
@@ -57,7 +55,7 @@ class Requests:
         self._interrupted_s = 0.0
 
     def install(self) -> None:
-        """Starts to handle the signals.
+        """Installs the signal handlers.
 
         Signals that were ignored when the process started stay ignored, as nohup and a shell's & require.
         """
@@ -68,26 +66,27 @@ class Requests:
         sys.unraisablehook = self._report
 
     def is_handler(self, handler: object) -> bool:
-        """Whether a signal's handler is one of ours."""
+        """Whether ``handler`` is one of this object's signal handlers."""
         return getattr(handler, "__self__", None) is self
 
     def let_go(self) -> None:
-        """Makes requests stop the main thread from now on.
+        """Makes stop signals raise :class:`Stopped` in the main thread from now on.
 
         Raises:
-            Stopped: a request came before this call.
+            Stopped: a signal arrived before this call.
         """
         self._is_held = False
         if self.number:
             self._stop()
 
     def hold(self) -> None:
-        """Makes requests no longer stop the main thread, because the outcome is certain. A second call does nothing."""
+        """Keeps signals from raising :class:`Stopped`, once the command's outcome is decided. Idempotent."""
         self._is_held = True
         if self.number:
             _signal.setitimer(_signal.ITIMER_REAL, 0)
 
     def _hear(self, number: int, frame: FrameType | None) -> None:
+        """Records a stop signal. The first raises :class:`Stopped` if enabled; a second Ctrl-C kills the process."""
         if number == _signal.SIGINT:
             now = time.monotonic()
             if self._interrupted_s and now - self._interrupted_s > _SAME_S:
@@ -95,8 +94,8 @@ class Requests:
                 os.kill(os.getpid(), number)
             self._interrupted_s = self._interrupted_s or now
         if self.status is not None:
-            for end_something in self.at_end:
-                end_something()
+            for cleanup in self.at_end:
+                cleanup()
             os._exit(self.status)
         self.count += 1
         is_first = not self.number
@@ -105,20 +104,22 @@ class Requests:
             self._stop()
 
     def _stop(self) -> NoReturn:
+        """Raises :class:`Stopped`, and starts a timer that raises it again in case it is swallowed."""
         _signal.signal(_signal.SIGALRM, self._remind)
         _signal.setitimer(_signal.ITIMER_REAL, _REMIND_S, _REMIND_S)
         raise Stopped(self.number)
 
     def _remind(self, number: int, frame: FrameType | None) -> None:
+        """Handles SIGALRM by raising :class:`Stopped` again, unless the main thread is already unwinding."""
         error = sys.exception()
         while error is not None:
-            if isinstance(error, Stopped | GeneratorExit):  # it unwinds already; in a generator by GeneratorExit
+            if isinstance(error, Stopped | GeneratorExit):  # already unwinding; a generator sees GeneratorExit
                 return
             error = error.__context__
         if not self._is_held:
             raise Stopped(self.number)
 
-    def _report(self, what: Any) -> None:
-        """Reports an exception that Python has to drop, as Python does, except ours, which are not lost."""
-        if not isinstance(what.exc_value, Stopped):
-            sys.__unraisablehook__(what)
+    def _report(self, unraisable: Any) -> None:
+        """Passes an unraisable exception to Python's default hook, except ``Stopped``, which the timer re-raises."""
+        if not isinstance(unraisable.exc_value, Stopped):
+            sys.__unraisablehook__(unraisable)

@@ -1,4 +1,4 @@
-"""The options that all readers of tables share: which files are read, and what their folders and metadata mean."""
+"""The options shared by all table readers: which files to read, and how to interpret directories and metadata."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.paths import Paths
     from mrcore.formats.row_form import ColumnarForm
 
-_DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # as they can be typed
+_DELIMITERS = {"tab": "\t", "\\t": "\t", "\\x01": "\x01", "\\001": "\x01"}  # spellings that are easy to type
 
 
 def add_all_files(group: argparse._ActionsContainer) -> None:
-    """Adds the option that skips nothing."""
+    """Adds ``--all-files``, which reads the files that are normally skipped."""
     group.add_argument("--all-files", action="store_true", help="also read hidden files, metadata files and READMEs")
 
 
 def add_store(group: argparse._ActionsContainer) -> None:
-    """Adds the option that says how to reach URLs."""
+    """Adds ``--store``, which configures access to object store URLs."""
     group.add_argument(
         "--store",
         action="append",
@@ -30,7 +30,7 @@ def add_store(group: argparse._ActionsContainer) -> None:
 
 
 def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
-    """Adds the option that says which folders are columns."""
+    """Adds ``--hive-partitioning``, which reads ``name=value`` directories as columns."""
     group.add_argument(
         "--hive-partitioning",
         choices=("auto", "on", "off"),
@@ -40,7 +40,7 @@ def add_hive_partitioning(group: argparse._ActionsContainer) -> None:
 
 
 def add_inference(group: argparse._ActionsContainer) -> None:
-    """Adds the options that say from how much of the input the columns are inferred."""
+    """Adds the options that control schema inference."""
     group.add_argument(
         "--infer-all", action="store_true", help="infer columns and types from all rows, not from the first MiB"
     )
@@ -54,7 +54,7 @@ def add_columnar(group: argparse._ActionsContainer) -> None:
     group.add_argument("--no-statistics", action="store_true", help="ignore Parquet statistics, and skip no row groups")
     group.add_argument("--no-pandas-index", action="store_true", help="do not read a named RangeIndex as a column")
     group.add_argument(
-        "--clip-dates", action="store_true", help="read infinity and other times outside years 1-9999 as the nearest"
+        "--clip-dates", action="store_true", help="clamp infinity and other out-of-range times to the years 1-9999"
     )
     group.add_argument(
         "--rebase-dates",
@@ -65,7 +65,7 @@ def add_columnar(group: argparse._ActionsContainer) -> None:
 
 
 def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
-    """Returns the form of a columnar format, with the options of :func:`add_columnar`."""
+    """Returns the reader settings for the columnar format ``name``, from the options of :func:`add_columnar`."""
     from mrcore.formats.row_form import columnar_form
 
     return columnar_form(
@@ -78,13 +78,13 @@ def columnar_form_of(arguments: argparse.Namespace, name: str) -> ColumnarForm:
 
 
 def types_of(arguments: argparse.Namespace) -> dict[str, str]:
-    """Returns the types of ``--type`` by column."""
+    """Parses the ``--type COLUMN=TYPE`` options into a dict from column name to type."""
     types = {}
-    for one in arguments.type:
-        name, _, kind = one.rpartition("=")
+    for declaration in arguments.type:
+        name, _, type_name = declaration.rpartition("=")
         if not name:
-            raise UsageError(f"--type {one}: write COLUMN=TYPE, such as amount=float")
-        types[name] = kind
+            raise UsageError(f"--type {declaration}: write COLUMN=TYPE, such as amount=float")
+        types[name] = type_name
     return types
 
 
@@ -94,7 +94,10 @@ def delimiter_of(arguments: argparse.Namespace) -> str | None:
 
 
 def input_paths(arguments: argparse.Namespace, *, is_table: bool) -> Paths:
-    """Returns the paths of a verb with its options. All of them share their notes and their listing of URLs."""
+    """Returns the command's input paths, together with the options that control file discovery.
+
+    All results for the same ``arguments`` share the notes already printed and the cached listing of URLs.
+    """
     from mrcore.formats.discovery.paths import table_paths, text_paths
 
     all_files = getattr(arguments, "all_files", False)

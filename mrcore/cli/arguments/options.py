@@ -1,4 +1,4 @@
-"""The options that all verbs for text share: what to read, where to write, and how to run."""
+"""The options shared by the commands that run a job: what to read, where to write, and how to run."""
 
 from __future__ import annotations
 
@@ -46,24 +46,26 @@ def add_keys(parser: Parser) -> argparse._ActionsContainer:
     """Adds the paths and the options that define a word. Returns the group of common options."""
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
     parser.set_defaults(null=[], type=[], schema=None)
-    what = parser.common
-    what.add_argument(
+    common = parser.common
+    common.add_argument(
         "--tokenizer",
         default="whitespace",
         metavar="TOKENIZER",
         help="whitespace (default); ascii: runs of [A-Za-z0-9_]; unicode: runs of letters, marks and numbers; "
         "regex:PATTERN: the results of Python's re.findall on each line",
     )
-    what.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
-    what.add_argument(
+    common.add_argument("--lower", action="store_true", help="lowercase A-Z, or all letters with the unicode tokenizer")
+    common.add_argument(
         "--stop-words", metavar="FILE", help="drop the words in this file, or 'english', after --lower is applied"
     )
     parser.group("input").add_argument(
         "--keep-dotted-i", action="store_true", help="with --lower, do not fold the capital I with a dot (U+0130) to i"
     )
-    what.add_argument("--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name")
+    common.add_argument(
+        "--field", metavar="COLUMN", help="read the text from this column of a table, such as user.name"
+    )
     add_form(parser)
-    return what
+    return common
 
 
 def add_form(parser: Parser) -> None:
@@ -99,52 +101,61 @@ def add_form(parser: Parser) -> None:
     add_columnar(parser.group("Parquet and Arrow"))
 
 
-def add_selection(what: argparse._ActionsContainer) -> None:
+def add_selection(group: argparse._ActionsContainer) -> None:
     """Adds the options that select which counts to keep."""
-    what.add_argument(
+    group.add_argument(
         "--min-count", type=int, default=1, metavar="N", help="omit results that occur fewer than N times"
     )
-    what.add_argument("--top", type=int, metavar="K", help="keep the K most frequent, sorted by count, then word")
+    group.add_argument("--top", type=int, metavar="K", help="keep the K most frequent, sorted by count, then word")
 
 
 def add_common(parser: Parser, *, parts: bool = True) -> None:
-    """Adds the options that say where the result goes and how the job runs.
+    """Adds the output and execution options.
 
     Args:
-        parts: without them, the result is a number or a short list.
+        parts: whether the result can be written as part files. False if it is a number or a short list.
     """
     common = parser.common
-    where = parser.group("output")
-    what = "a file such as out.csv.gz, a directory, a URL or cluster:NAME" if parts else "output file"
-    common.add_argument("-o", "--output", metavar="PATH", help=f"{what} (default: standard output)")
+    output_group = parser.group("output")
+    output_help = "a file such as out.csv.gz, a directory, a URL or cluster:NAME" if parts else "output file"
+    common.add_argument("-o", "--output", metavar="PATH", help=f"{output_help} (default: standard output)")
     common.add_argument("--overwrite", action="store_true", help="replace existing output")
     if parts:
         common.add_argument("--resume", action="store_true", help="resume the job in -o DIR; do nothing if it is done")
-        where.add_argument("--single", action="store_true", help="write -o as one file, sorted as a whole")
+        output_group.add_argument("--single", action="store_true", help="write -o as one file, sorted as a whole")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
-    add_output_format(where)
-    where.add_argument("-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)")
+    add_output_format(output_group)
+    output_group.add_argument(
+        "-R", "--reducers", type=int, metavar="N", help="part files to write (default: one per 256 MiB)"
+    )
     add_compression(parser.group("input"))
     add_execution(parser)
 
 
 def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
-    """Adds the options that say how and where a job runs. Without ``may_skip``, the job has no malformed records."""
-    how = parser.group("execution")
-    how.add_argument("--split", metavar="SIZE|file", help="input bytes per map task, or one task per file")
-    how.add_argument("--tmp", metavar="DIR", help="for intermediate files without -o DIR (default: $TMPDIR or /tmp)")
-    how.add_argument("--tmp-limit", metavar="SIZE", help="disk budget for intermediate files")
-    how.add_argument("--dry-run", action="store_true", help="print the plan without running it")
-    how.add_argument("--json", action="store_true", help="print a job report as JSON")
-    how.add_argument(
+    """Adds the execution, fault tolerance and cluster options.
+
+    ``may_skip`` adds ``--skip-bad`` and ``--skipped``. Pass False for jobs that cannot have malformed records.
+    """
+    execution = parser.group("execution")
+    execution.add_argument("--split", metavar="SIZE|file", help="input bytes per map task, or one task per file")
+    execution.add_argument(
+        "--tmp", metavar="DIR", help="directory for intermediate files if there is no -o DIR (default: $TMPDIR or /tmp)"
+    )
+    execution.add_argument("--tmp-limit", metavar="SIZE", help="disk budget for intermediate files")
+    execution.add_argument("--dry-run", action="store_true", help="print the plan without running it")
+    execution.add_argument("--json", action="store_true", help="print a job report as JSON")
+    execution.add_argument(
         "--progress",
         choices=("auto", "on", "off"),
         default="auto",
         help="show a progress line (default: on a terminal)",
     )
-    how.add_argument("-q", "--quiet", action="store_true", help="show no progress")
-    how.add_argument("-v", "--verbose", action="store_true", help="print statistics, and internal tracebacks on errors")
+    execution.add_argument("-q", "--quiet", action="store_true", help="show no progress")
+    execution.add_argument(
+        "-v", "--verbose", action="store_true", help="print statistics, and internal tracebacks on errors"
+    )
     faults = parser.group("fault tolerance")
     faults.add_argument("--max-attempts", type=int, default=4, metavar="N", help="attempts per task (default: 4)")
     if may_skip:
@@ -171,27 +182,29 @@ def add_execution(parser: Parser, *, may_skip: bool = True) -> None:
         metavar="SECONDS",
         help="stop an attempt that reads nothing for this long",
     )
-    far = parser.group("cluster")
-    far.add_argument(
+    cluster = parser.group("cluster")
+    cluster.add_argument(
         "--executor",
         choices=("local", "cluster", "dask", "ray"),
         default=Unstated("local"),
         help="where to run the job (default: local, or cluster with --coordinator)",
     )
-    far.add_argument(
+    cluster.add_argument(
         "--coordinator",
         metavar="HOST[:PORT]",
         help="run on this cluster (--executor cluster alone uses $MRCORE_COORDINATOR), or address of Dask or Ray",
     )
-    far.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
-    far.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
-    far.add_argument("--replicas", type=int, metavar="N", help="copies of each intermediate file (default: 1)")
-    far.add_argument("--hedge", choices=("on", "off"), help="also fetch slow files from a replica (default: on)")
-    far.add_argument("--verify-tasks", type=int, metavar="N", help="extra workers that verify each task (default: 0)")
+    cluster.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    cluster.add_argument("--detach", action="store_true", help="submit one step and exit; --resume starts the next")
+    cluster.add_argument("--replicas", type=int, metavar="N", help="copies of each intermediate file (default: 1)")
+    cluster.add_argument("--hedge", choices=("on", "off"), help="also fetch slow files from a replica (default: on)")
+    cluster.add_argument(
+        "--verify-tasks", type=int, metavar="N", help="extra workers that verify each task (default: 0)"
+    )
 
 
 def add_compression(group: argparse._ArgumentGroup) -> None:
-    """Adds the options that say which files of folders to read, and whether to decompress them."""
+    """Adds ``--all-files``, ``--store`` and ``--compression``."""
     add_all_files(group)
     add_store(group)
     group.add_argument(
@@ -203,7 +216,7 @@ def add_compression(group: argparse._ArgumentGroup) -> None:
 
 
 def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
-    """Returns what the arguments of :func:`add_keys` say."""
+    """Returns the word extraction settings, from the options of :func:`add_keys`."""
     from mrcore.plan.key_checks import KEEP_DOTTED_I, word_keys
 
     stop_words = None
@@ -212,13 +225,13 @@ def keys_of(arguments: argparse.Namespace) -> KeyExtraction:
 
         stop_words = read_words(arguments.stop_words)
     lower = KEEP_DOTTED_I if arguments.lower and arguments.keep_dotted_i else arguments.lower
-    # UTF-8 is the default of --encoding, with which a pattern matches bytes.
+    # With the default --encoding, UTF-8, the input is not decoded and a regex tokenizer matches bytes.
     is_decoded = decoding_in(arguments).partition(":")[0] not in ("", "utf-8")
     return word_keys(arguments.tokenizer, lower, stop_words, is_bytes=arguments.field is None and not is_decoded)
 
 
 def options_of(arguments: argparse.Namespace) -> Options:
-    """Returns how to run the job, as the arguments of :func:`add_common` say."""
+    """Returns the job's execution options, from the options of :func:`add_common`."""
     from mrcore.base.config import parse_size
     from mrcore.plan.options import Options, RetryPolicy, parse_split
 
@@ -236,13 +249,14 @@ def options_of(arguments: argparse.Namespace) -> Options:
 
 
 def number_or_text(text: str) -> int | str:
+    """Parses the value of ``--skip-bad``. This wrapper defers the import until the option is used."""
     from mrcore.base.skip_limit import number_or_text
 
     return number_or_text(text)
 
 
 def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | None:
-    """Returns the cluster that the arguments name; None if the job runs here."""
+    """Validates the cluster options, and returns the cluster to run on, or None for a local job."""
     if arguments.detach and arguments.executor != "cluster":
         raise UsageError("--detach requires --executor cluster: a local job ends with this process")
     if arguments.executor == "local":
@@ -260,8 +274,8 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
         return _engine_of(arguments)
     from mrcore.storage.inputs.remote_files import dataset_of
 
-    is_folder = arguments.output is not None and dataset_of(os.fsencode(arguments.output)) is None
-    if arguments.detach and (not is_folder or getattr(arguments, "single", False)):
+    is_directory = arguments.output is not None and dataset_of(os.fsencode(arguments.output)) is None
+    if arguments.detach and (not is_directory or getattr(arguments, "single", False)):
         raise UsageError("--detach requires an output directory for a later --resume: add -o DIR")
     replicas = 1 if arguments.replicas is None else arguments.replicas
     return place_of(arguments)._replace(
@@ -273,7 +287,7 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
 
 
 def _engine_of(arguments: argparse.Namespace) -> EnginePlace:
-    """Returns the other engine that the arguments name."""
+    """Returns the Dask or Ray cluster selected by ``--executor`` and ``--coordinator``."""
     from mrcore.plan.options import EnginePlace
 
     engine = arguments.executor
@@ -288,10 +302,10 @@ def _engine_of(arguments: argparse.Namespace) -> EnginePlace:
 
 
 def place_of(arguments: argparse.Namespace) -> ClusterPlace:
-    """Returns the cluster that the arguments or the environment name.
+    """Returns the coordinator address and token file of the cluster to use.
 
     Raises:
-        UsageError: neither does.
+        UsageError: neither ``--coordinator`` nor ``$MRCORE_COORDINATOR`` is set.
     """
     from mrcore.plan.options import ClusterPlace
 
@@ -302,10 +316,10 @@ def place_of(arguments: argparse.Namespace) -> ClusterPlace:
 
 
 def seconds_of(text: str | None, option: str) -> float | None:
-    """Returns the seconds of an option that takes a number of them, or a duration such as ``10m``; None for None.
+    """Parses a number of seconds, or a duration such as ``10m``, into seconds. Returns None if ``text`` is None.
 
     Raises:
-        UsageError: it is neither.
+        UsageError: the text is neither a number nor a duration.
     """
     from mrcore.windowing.times import parse_duration
 
@@ -324,7 +338,7 @@ def settle_output(arguments: argparse.Namespace) -> None:
 
 
 def check_streams(arguments: argparse.Namespace, closed: set[int]) -> None:
-    """Refuses outputs that make no sense, and a standard input that is closed."""
+    """Rejects inconsistent output options, and reading from a closed standard input."""
     if getattr(arguments, "single", False) and arguments.output is None:
         raise UsageError("--single requires an output file: add -o FILE")
     if getattr(arguments, "resume", False) and (arguments.output is None or arguments.single):

@@ -1,4 +1,4 @@
-"""The options that say in which format a verb writes its result, and what reaches a terminal."""
+"""The options that control a command's output format and the escaping of terminal output."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ OUTPUT_FORMATS = ("csv", "tsv", *[name for name in FORMATS if name != "csv"])
 
 
 def add_output_format(group: argparse._ActionsContainer) -> None:
-    """Adds all of them."""
+    """Adds ``--to`` and the options for output types, compression and escaping."""
     group.add_argument(
         "--to",
         choices=OUTPUT_FORMATS,
@@ -27,7 +27,7 @@ def add_output_format(group: argparse._ActionsContainer) -> None:
 
 
 def add_output_compression(group: argparse._ActionsContainer) -> None:
-    """Adds the option that compresses files, or keeps their names from doing so."""
+    """Adds ``--output-compression``, which overrides the compression implied by the file name."""
     group.add_argument(
         "--output-compression",
         choices=("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4"),
@@ -37,7 +37,7 @@ def add_output_compression(group: argparse._ActionsContainer) -> None:
 
 
 def add_escape_formulas(group: argparse._ActionsContainer) -> None:
-    """Adds the option for files that a spreadsheet will open."""
+    """Adds ``--escape-formulas``, for output that will be opened in a spreadsheet."""
     group.add_argument(
         "--escape-formulas",
         action="store_true",

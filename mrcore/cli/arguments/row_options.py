@@ -1,4 +1,4 @@
-"""The options of verbs that read rows: which files, and how they hold their columns."""
+"""The options of commands that read tables, and the plan nodes built from these options."""
 
 from __future__ import annotations
 
@@ -33,18 +33,18 @@ _FOR_CSV: dict[str, tuple[object, ...]] = {
     "skip_lines": (None, 0),
     "errors": ("strict",),
 }
-"""Options that other files do not have, and their values that say nothing."""
+"""The CSV-only options, each with the values that count as not set."""
 _TEXT_NAME = r"\.(txt|log)(\.(gz|bz2|xz|zst|lz4))?$"
 
 
 def add_rows(parser: Parser) -> argparse._ArgumentGroup:
-    """Adds the paths, and the options that say how the files hold rows. Returns the group of these."""
+    """Adds the input paths and the table format options. Returns the group of input options."""
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="CSV, JSON Lines, Parquet or Arrow files")
     add_form(parser)
     add_topic_input(parser)
-    form = parser.group("input")
-    form.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
-    form.add_argument(
+    group = parser.group("input")
+    group.add_argument("--null", action="append", default=[], metavar="TEXT", help="read this text as null, such as NA")
+    group.add_argument(
         "--type",
         action="append",
         default=[],
@@ -52,16 +52,16 @@ def add_rows(parser: Parser) -> argparse._ArgumentGroup:
         help="int, float, string, bool, date, timestamp, binary, 'decimal(2)', 'date(%%d/%%m/%%Y)' or "
         "'timestamp(DMY)' (default: inferred from the first MiB of each file)",
     )
-    form.add_argument(
+    group.add_argument(
         "--schema",
         metavar="FILE",
         help="all columns and types: the output of 'mrcore schema', or text such as 'id int, amount float'",
     )
-    return form
+    return group
 
 
 def add_folders(parser: Parser) -> None:
-    """Adds the option that divides the rows among folders."""
+    """Adds ``--partition-by``, which writes Hive-style partition directories."""
     parser.group("output").add_argument(
         "--partition-by",
         action="append",
@@ -72,10 +72,11 @@ def add_folders(parser: Parser) -> None:
 
 
 def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
-    """Returns the plan node that reads the rows, as the arguments of :func:`add_rows` say.
+    """Returns the plan node that reads the input table, from the options of :func:`add_rows`.
 
     Args:
-        where: conditions that the caller applies to all rows. Of a store, only partitions that may meet them are read.
+        where: conditions that the caller applies to all rows. In an object store, partitions that cannot satisfy them
+            are not read.
     """
     from mrcore.formats.arrow.arrow_library import NumPy
     from mrcore.plan.widening import Inference
@@ -88,7 +89,7 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
         return read_topics(arguments).plan  # type: ignore[return-value]  # a reader's plan is its table
     types = types_of(arguments)
     paths = input_paths(arguments, is_table=True)
-    # A command that runs again finds the inference of its first run here; see mrcore.cli.main.
+    # A command that is rerun with widened types reuses the Inference of its first run; see mrcore.cli.main.
     key = (*arguments.paths, *arguments.type)
     inferences: dict[tuple[str, ...], Inference] = getattr(arguments, "inferences", {})
     inference = inferences.setdefault(key, Inference(functools.partial(_table_of, arguments, types)))
@@ -103,15 +104,17 @@ def rows_of(arguments: argparse.Namespace, where: Sequence[str] = ()) -> Table:
 
 
 def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Paths) -> Table:
+    """Detects the input format, rejects options that do not apply to it, and returns the table's plan node."""
     from mrcore.formats.table_formats import format_of
     from mrcore.plan.tables import columnar_table, csv_table, json_table
 
-    nulls = tuple([one if isinstance(one, str) else "--" for one in arguments.null])  # old argparse drops that value
+    # Older versions of argparse drop the value "--".
+    nulls = tuple([text if isinstance(text, str) else "--" for text in arguments.null])
     raw = arguments.compression == "none"
     form = arguments.format or format_of(paths, raw=raw, check_start=_refuse_warc)
-    given = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
-    if form != "csv" and given:
-        raise UsageError(f"{given[0]} applies only to CSV, but the input is {form}: remove it")
+    csv_flags = [option for option in csv_options_in(arguments) if (form, option) != ("jsonl", "--null")]
+    if form != "csv" and csv_flags:
+        raise UsageError(f"{csv_flags[0]} applies only to CSV, but the input is {form}: remove it")
     if form != "jsonl" and arguments.duplicates != "error":
         raise UsageError(f"--duplicates applies only to JSON Lines, but the input is {form}: remove it")
     if form == "jsonl":
@@ -149,7 +152,7 @@ def _table_of(arguments: argparse.Namespace, types: Mapping[str, str], paths: Pa
 
 
 def _note_header_of_text(table: Table) -> None:
-    """Says so if a file that is named like plain text loses its first line to a header that nobody has stated."""
+    """Warns if the first line of a .txt or .log file is used as a CSV header although the user did not ask for it."""
     path = os.fsdecode(table.paths[0])
     if getattr(table.form, "names", None) is None and re.search(_TEXT_NAME, path):
         from mrcore.base.notes import note
@@ -161,10 +164,10 @@ def _note_header_of_text(table: Table) -> None:
 
 
 def _refuse_warc(path: bytes, start: bytes) -> None:
-    """Refuses a WET or WARC file, which would pass for CSV with one column."""
+    """Raises InputError for an ARC, WET or WARC file, which would otherwise be read as a one-column CSV file."""
     if start.startswith(b"filedesc://"):
-        how = "convert it with warcio recompress FILE NAME.warc.gz, and run mrcore extract on that"
-        raise InputError(f"an ARC file, not a table: {shown(path)}: {how}")
+        remedy = "convert it with warcio recompress FILE NAME.warc.gz, and run mrcore extract on that"
+        raise InputError(f"the input is an ARC file, not a table: {shown(path)}: {remedy}")
     if b"WARC/" not in start:
         return
     import shlex
@@ -176,16 +179,20 @@ def _refuse_warc(path: bytes, start: bytes) -> None:
         is_piped = shown_name(path) == STDIN
         command = shlex.join(["mrcore", "extract", "-o", "pages/", "-" if is_piped else os.fsdecode(path)])
         name = "standard input" if is_piped else shown(path)
-        raise InputError(f"a WET or WARC file, not a table: {name}: to make JSON Lines of it, run: {command}")
+        raise InputError(
+            f"the input is a WET or WARC file, not a table: {name}: to convert it to JSON Lines, run: {command}"
+        )
 
 
 def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:
-    """Returns what the user states of the header, as ``header=`` of :func:`mrcore.read_csv` has it."""
+    """Converts the header options to a value for ``header=`` of :func:`mrcore.read_csv`."""
     if arguments.no_header and arguments.header is not None:
         raise UsageError("--header already implies --no-header: remove one of them")
     if arguments.has_header and (arguments.no_header or arguments.header is not None):
-        other = "--no-header" if arguments.no_header else "--header"
-        raise UsageError(f"{other} is for files without a header: remove it or --has-header; --skip-lines 1 drops one")
+        conflicting_flag = "--no-header" if arguments.no_header else "--header"
+        raise UsageError(
+            f"{conflicting_flag} is for files without a header: remove it or --has-header; --skip-lines 1 drops one"
+        )
     if arguments.header is not None:
         return tuple(arguments.header.split(","))
     if arguments.has_header or arguments.no_header:
@@ -194,12 +201,14 @@ def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:
 
 
 def csv_options_in(arguments: argparse.Namespace) -> list[str]:
-    """Returns the options that the user has given and that only CSV has."""
-    return [f"--{name.replace('_', '-')}" for name, usual in _FOR_CSV.items() if getattr(arguments, name) not in usual]
+    """Returns the CSV-only flags that the user has set."""
+    return [
+        f"--{name.replace('_', '-')}" for name, defaults in _FOR_CSV.items() if getattr(arguments, name) not in defaults
+    ]
 
 
 def column_of(arguments: argparse.Namespace) -> Scan:
-    """Returns the plan node that reads the text in the column ``--field``. Other values count as they are written."""
+    """Returns the plan node that reads the column ``--field`` as text. Numbers are read as they are written."""
     import msgspec
 
     from mrcore.dataflow.methods.column_checks import check_column
@@ -209,11 +218,13 @@ def column_of(arguments: argparse.Namespace) -> Scan:
     table = rows_of(arguments)
     columns = (*table.columns, *table.inner)
     check_column(arguments.field, {column.name: "string" for column in columns})
-    found = next(column for column in columns if column.name == arguments.field)
+    field_column = next(column for column in columns if column.name == arguments.field)
     if not isinstance(table.form, Columnar):
-        found = msgspec.structs.replace(found, type="string", guessed=False)
-    elif found.type in ("int", "binary", "uuid", "uint64"):
-        found = msgspec.structs.replace(found, type="string")
-    elif found.type != "string":
-        raise UsageError(f"column {found.name} has type {found.type}, but --field needs text: convert it first")
-    return Scan(table.paths, None, table.raw, table.form, found)
+        field_column = msgspec.structs.replace(field_column, type="string", guessed=False)
+    elif field_column.type in ("int", "binary", "uuid", "uint64"):
+        field_column = msgspec.structs.replace(field_column, type="string")
+    elif field_column.type != "string":
+        raise UsageError(
+            f"column {field_column.name} has type {field_column.type}, but --field needs text: convert it first"
+        )
+    return Scan(table.paths, None, table.raw, table.form, field_column)

@@ -9,13 +9,13 @@ from mrcore.cli.parser import Parser
 TOPIC_INPUT = ("start", "partitions", "metadata", "metadata_prefix", "registry", "group", "avro_schema")
 SERVER_OUTPUT = ("table", "output_key", "create", "invalid_text", "delivery")
 MESSAGE_FORMATS = ("text", "avro")
-"""Formats of messages that files do not have."""
+"""Formats that apply only to Kafka messages, not to files."""
 TOPIC_HELP = "PATH may also be a topic: kafka://HOST:PORT[,HOST:PORT]/TOPIC."
 _GROUP = "Kafka and PostgreSQL"
 
 
 def add_kafka_config(group: argparse._ActionsContainer) -> None:
-    """Adds the option that says how to log in to brokers, unless the command has it."""
+    """Adds ``--kafka-config``, unless the command already has it."""
     if "--kafka-config" not in group._option_string_actions:
         group.add_argument(
             "--kafka-config",
@@ -25,28 +25,32 @@ def add_kafka_config(group: argparse._ActionsContainer) -> None:
 
 
 def add_topic_input(parser: Parser) -> None:
-    """Lets a verb with ``--format`` read topics."""
+    """Adds the options for reading Kafka topics to a command that has ``--format``."""
     group = parser.group(_GROUP)
-    _add_choices(parser, "--format", MESSAGE_FORMATS, "; of a topic: jsonl (default), csv, text or avro")
+    _add_choices(parser, "--format", MESSAGE_FORMATS, "; for a topic: jsonl (default), csv, text or avro")
     parser.epilog = f"{str(parser.epilog).rstrip()}\n\n{TOPIC_HELP}"
     group.add_argument("--start", metavar="START", help="earliest (default), latest, or a time: 2026-01-31T12:00")
     group.add_argument("--partitions", metavar="LIST", help="read only these partitions, such as 0,4-7")
     group.add_argument("--metadata", action="store_true", help="add the columns key, timestamp, partition and offset")
-    group.add_argument("--metadata-prefix", metavar="TEXT", help="add them with this prefix, such as kafka_")
+    group.add_argument(
+        "--metadata-prefix", metavar="TEXT", help="add the metadata columns with this prefix, such as kafka_"
+    )
     group.add_argument("--registry", metavar="URL", help="schema registry; implies --format avro")
-    group.add_argument("--avro-schema", metavar="FILE", help="the reader's schema; writer: missing fields are null")
+    group.add_argument(
+        "--avro-schema", metavar="FILE", help="Avro reader schema, or 'writer' to read missing fields as null"
+    )
     add_kafka_config(group)
 
 
 def add_consumer_group(parser: Parser) -> None:
-    """Adds the option of a verb that can follow topics."""
+    """Adds ``--group`` to a command that can follow Kafka topics."""
     parser.group(_GROUP).add_argument(
         "--group", metavar="NAME", help="with --follow, commit offsets to this consumer group, for lag monitors"
     )
 
 
 def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
-    """Lets a verb with ``-o`` write to a topic or a table."""
+    """Adds the options for writing to a Kafka topic or a PostgreSQL table to a command that has ``-o``."""
     group = parser.group(_GROUP)
     _add_choices(parser, format_flag, ("text",), "; for a topic: jsonl (default), csv or text")
     parser.set_defaults(format_flag=format_flag)
@@ -59,30 +63,33 @@ def add_server_output(parser: Parser, format_flag: str = "--to") -> None:
     )
     group.add_argument("--create", action="store_true", help="create the table if it is missing")
     group.add_argument(
-        "--invalid-text", choices=("fail", "replace"), help="for NUL and invalid UTF-8 in a table (default: fail)"
+        "--invalid-text",
+        choices=("fail", "replace"),
+        help="how to handle NUL and invalid UTF-8 when writing a table (default: fail)",
     )
     group.add_argument(
         "--delivery",
         choices=("exactly-once", "at-least-once"),
-        help="to a topic (default: exactly-once for streams; batch jobs have only at-least-once)",
+        help="delivery guarantee for a topic (default: exactly-once for streams; batch jobs have only at-least-once)",
     )
     add_kafka_config(group)
 
 
-def _add_choices(parser: Parser, flag: str, choices: tuple[str, ...], about: str) -> None:
+def _add_choices(parser: Parser, flag: str, choices: tuple[str, ...], extra_help: str) -> None:
+    """Extends the choices and the help text of an existing option."""
     action = parser._option_string_actions[flag]
     action.choices = (*(action.choices or ()), *choices)
-    action.help = f"{action.help}{about}"
+    action.help = f"{action.help}{extra_help}"
 
 
 def given_flags(arguments: argparse.Namespace, names: tuple[str, ...]) -> list[str]:
-    """Returns the flags of those options that the user has given. Their defaults must be None or False."""
+    """Returns the flags of the options in ``names`` that the user has set. Their defaults must be None or False."""
     values = {name: getattr(arguments, name, None) for name in names}
     return [f"--{name.replace('_', '-')}" for name, value in values.items() if value is not None and value is not False]
 
 
 def may_use_servers(arguments: argparse.Namespace) -> bool:
-    """Whether a command line has any of these options, or a URL. If not, there is nothing to check."""
+    """Whether the command line has a URL, or a Kafka or PostgreSQL option, that needs validation."""
     if any("://" in word for word in arguments.command):
         return True
     if "kafka_config" not in arguments:

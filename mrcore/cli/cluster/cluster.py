@@ -1,4 +1,4 @@
-"""``mrcore cluster``: shows who is in a cluster and what it does, ends jobs that nobody waits for, and keeps files."""
+"""``mrcore cluster``: shows a cluster's workers and jobs, cancels jobs, and manages datasets."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ fewer, only the coordinator has the index.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore cluster`` and its subcommands."""
     notes = "The examples assume that $MRCORE_COORDINATOR is set. Otherwise, add --coordinator HOST."
     parser = add_command(verbs, "cluster COMMAND ...", "inspect a cluster and manage its datasets", notes=notes)
     actions = parser.add_commands()
@@ -48,7 +48,7 @@ def add_parser(verbs: Commands) -> None:
     wait = add_command(actions, "wait [options]", summary, "mrcore cluster wait --workers 8 --timeout 10m", _WAIT)
     wait.set_defaults(run=run_wait)
     wait.add_argument("--workers", type=int, default=1, metavar="N", help="number of workers (default: 1)")
-    wait.add_argument("--timeout", metavar="TIME", help="fail after so many seconds, or a time such as 10m")
+    wait.add_argument("--timeout", metavar="TIME", help="fail after this time, in seconds or such as 10m")
     members = add_command(actions, "members [options]", "list the members known by gossip", "mrcore cluster members")
     members.set_defaults(run=run_members)
     ring = add_command(actions, "ring [options]", "show the Chord ring", "mrcore cluster ring", _RING)
@@ -91,7 +91,7 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints all that is known of a cluster, until somebody ends it."""
+    """Prints the cluster's state periodically as JSON, until the process is stopped."""
     from mrcore.cli.arguments.options import place_of
     from mrcore.cli.cluster.cluster_watch import ClusterWatch
     from mrcore.cli.printing.output import check_open
@@ -103,7 +103,7 @@ def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_wait(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Returns when enough workers are ready."""
+    """Waits until ``--workers`` workers are ready, and prints how many are."""
     from mrcore.cli.arguments.options import place_of, seconds_of
     from mrcore.distributed.driver.worker_wait import wait_for_workers
 
@@ -114,48 +114,58 @@ def run_wait(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _lines(view: View) -> list[str]:
+    """Returns the output lines of ``mrcore cluster show``."""
     from mrcore.cli.printing.tables import table
     from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS
     from mrcore.executors.coordinator.clock_watch import offset_text
 
     workers = [
-        [one.name, one.host, one.state, f"{one.busy} of {one.slots}", ", ".join(one.addresses), one.build]
-        for one in view.workers
+        [
+            worker.name,
+            worker.host,
+            worker.state,
+            f"{worker.busy} of {worker.slots}",
+            ", ".join(worker.addresses),
+            worker.build,
+        ]
+        for worker in view.workers
     ]
-    jobs = [[one.name, one.driver, f"{one.done} of {one.tasks}", str(one.running)] for one in view.jobs]
-    clocks = [(f"worker {one.name}", one.clock_ahead_ms or 0) for one in view.workers]
-    clocks += [(f"the driver of {one.name}", one.clock_ahead_ms or 0) for one in view.jobs]
+    jobs = [[job.name, job.driver, f"{job.done} of {job.tasks}", str(job.running)] for job in view.jobs]
+    clocks = [(f"worker {worker.name}", worker.clock_ahead_ms or 0) for worker in view.workers]
+    clocks += [(f"the driver of {job.name}", job.clock_ahead_ms or 0) for job in view.jobs]
     return [
         *([] if view.log is None else [*_log_lines(view.log), ""]),
         *(table(["worker", "host", "state", "busy", "data port", "build"], workers) if workers else ["no worker"]),
         "",
         *(table(["job", "driver", "tasks done", "running"], jobs) if jobs else ["no job"]),
-        *[f"job {one.name} waits: {one.waits}" for one in view.jobs if one.waits],
+        *[f"job {job.name} waits: {job.waits}" for job in view.jobs if job.waits],
         *[f"the clock of {name} is {offset_text(ms)}" for name, ms in clocks if abs(ms) > AHEAD_MAX_MS],
-        *[one.evidence for one in view.evictions],
-        *[f"worker {one.worker} is refused: {one.reason}" for one in view.refusals],
+        *[eviction.evidence for eviction in view.evictions],
+        *[f"worker {refusal.worker} is refused: {refusal.reason}" for refusal in view.refusals],
     ]
 
 
 def _term_of(log: SeenLog) -> str:
+    """Returns the protocol's word for a period of leadership: "view" in PBFT, "term" in Raft."""
     return "view" if log.has_views else "term"
 
 
 def _log_lines(log: SeenLog) -> list[str]:
+    """Returns a table that shows which coordinator leads the replicated log, and how far the others lag."""
     from mrcore.cli.printing.tables import table
 
-    def state(one: SeenCoordinator) -> str:
-        if one.leads:
+    def state(coordinator: SeenCoordinator) -> str:
+        if coordinator.leads:
             return f"leads in {_term_of(log)} {log.term}"
-        lag = f"{one.behind:,} entries behind" if one.behind else "up to date"
-        return "does not answer" if one.behind is None else lag
+        lag = f"{coordinator.behind:,} entries behind" if coordinator.behind else "up to date"
+        return "does not answer" if coordinator.behind is None else lag
 
-    rows = [[one.address, state(one)] for one in log.coordinators]
+    rows = [[coordinator.address, state(coordinator)] for coordinator in log.coordinators]
     return table(["coordinator", f"of {log.final:,} entries"], rows)
 
 
 def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints the metrics."""
+    """Prints the coordinator's metrics in Prometheus format."""
     from mrcore.cli.arguments.options import place_of
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.question import ask
@@ -169,28 +179,28 @@ def run_metrics(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_members(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints all processes of a cluster."""
+    """Prints the cluster members known by gossip."""
     from mrcore.cli.cluster.cluster_members import show_members
 
     return show_members(arguments)
 
 
 def run_ring(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints the ring."""
+    """Prints the Chord ring."""
     from mrcore.cli.cluster.cluster_members import show_ring
 
     return show_ring(arguments)
 
 
 def run_lookup(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints who has something."""
+    """Prints the workers that hold a dataset or a task output."""
     from mrcore.cli.cluster.cluster_members import show_holders
 
     return show_holders(arguments)
 
 
 def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Ends a job."""
+    """Cancels a job on the cluster."""
     from mrcore.cli.arguments.options import place_of
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.opening import end_job

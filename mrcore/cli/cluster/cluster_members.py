@@ -1,4 +1,4 @@
-"""``mrcore cluster members|ring|lookup``: who is there, who keeps what, and who has it."""
+"""``mrcore cluster members|ring|lookup``: shows gossip membership, the Chord ring and file locations."""
 
 from __future__ import annotations
 
@@ -21,13 +21,19 @@ if TYPE_CHECKING:
     from mrcore.wire.view_messages import View
 
 ANSWER_S = 20.0
-"""Some members may be dead, and each of them is asked four times."""
+"""Long enough for a ring with dead members, each of which is tried four times."""
 T = TypeVar("T", HoldersView, MembersView, RingView)
 
 
-def _ask(arguments: argparse.Namespace, question: FromDriver, kind: type[T]) -> T | None:
-    """Returns the answer; None: it was printed as JSON."""
-    view = ask(cluster_at(place_of(arguments)), question, kind, ANSWER_S, MrcoreError("the ring does not answer"))
+def _ask(arguments: argparse.Namespace, request: FromDriver, reply_type: type[T]) -> T | None:
+    """Sends a request to the coordinator and returns the reply. With ``--json``, prints it and returns None."""
+    view = ask(
+        cluster_at(place_of(arguments)),
+        request,
+        reply_type,
+        ANSWER_S,
+        MrcoreError("the cluster's Chord ring did not respond in time"),
+    )
     if not arguments.json:
         return view
     from mrcore.cli.printing.json_output import write_json
@@ -37,17 +43,17 @@ def _ask(arguments: argparse.Namespace, question: FromDriver, kind: type[T]) -> 
 
 
 def json_of_members(view: HoldersView | MembersView | RingView) -> dict[str, Any]:
-    """Returns an answer as ``--json`` prints it."""
+    """Converts the coordinator's reply to the dict that ``--json`` prints."""
     import msgspec
 
-    found: dict[str, Any] = msgspec.structs.asdict(view)
+    document: dict[str, Any] = msgspec.structs.asdict(view)
     for name in ("members", "seats"):
-        if name in found:
-            found[name] = list(map(msgspec.structs.asdict, found[name]))
-    for one in (found, *found.get("seats", ())):
-        if "place" in one:  # many readers of JSON know no number with so many digits
-            one["place"] = f"{one['place']:016x}"
-    return found
+        if name in document:
+            document[name] = list(map(msgspec.structs.asdict, document[name]))
+    for entry in (document, *document.get("seats", ())):
+        if "place" in entry:  # as hex, because many JSON parsers cannot represent 64-bit integers
+            entry["place"] = f"{entry['place']:016x}"
+    return document
 
 
 def json_of_view(view: View) -> dict[str, Any]:
@@ -62,52 +68,52 @@ def json_of_view(view: View) -> dict[str, Any]:
 
 
 def show_members(arguments: argparse.Namespace) -> int:
-    """Prints all processes of a cluster."""
+    """Prints the cluster members known by gossip."""
     view = _ask(arguments, AskMembers(), MembersView)
     if view is not None:
         rows = [
             [
-                one.name,
-                one.host,
-                one.status,
-                time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(one.since)),
-                "yes" if one.in_ring else "",
-                ", ".join(one.addresses),
+                member.name,
+                member.host,
+                member.status,
+                time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(member.since)),
+                "yes" if member.in_ring else "",
+                ", ".join(member.addresses),
             ]
-            for one in view.members
+            for member in view.members
         ]
         write_out("\n".join(table(["member", "host", "status", "since", "in ring", "data port"], rows) or ["none"]))
     return 0
 
 
 def show_ring(arguments: argparse.Namespace) -> int:
-    """Prints the ring."""
+    """Prints the nodes of the Chord ring, and whether the ring is consistent."""
     view = _ask(arguments, AskRing(), RingView)
     if view is None:
         return 0
     if not view.seats:
-        few = f"there are workers on {view.hosts} hosts, and a ring needs {view.hosts_min}"
-        why = few if view.hosts < view.hosts_min else "it is being formed"
-        write_out(f"no ring: {why}. Only the coordinator tracks file locations.")
+        too_few_hosts = f"there are workers on {view.hosts} hosts, and a ring needs {view.hosts_min}"
+        reason = too_few_hosts if view.hosts < view.hosts_min else "it is being formed"
+        write_out(f"no ring: {reason}. Only the coordinator tracks file locations.")
         return 0
-    rows = [[f"{one.place:016x}", one.host, one.predecessor, ", ".join(one.successors)] for one in view.seats]
+    rows = [[f"{node.place:016x}", node.host, node.predecessor, ", ".join(node.successors)] for node in view.seats]
     write_out("\n".join(table(["position", "host", "predecessor", "successors"], rows)))
     write_out(f"the ring is inconsistent: {view.fault}" if view.fault else "the ring is consistent")
     return 0
 
 
 def show_holders(arguments: argparse.Namespace) -> int:
-    """Prints who has something."""
+    """Prints a key's position in the Chord ring, and the workers that hold its data."""
     view = _ask(arguments, AskHolders(arguments.key), HoldersView)
     if view is None:
         return 0
-    rest = f"{', '.join(view.replicas)}; {view.hops} hops"
-    late = f", {view.timeouts} timed out" if view.timeouts else ""
+    replicas_and_hops = f"{', '.join(view.replicas)}; {view.hops} hops"
+    timeouts = f", {view.timeouts} timed out" if view.timeouts else ""
     write_out(
-        f"position {view.place:016x}: owner {view.owner}, replicas {rest}{late}"
+        f"position {view.place:016x}: owner {view.owner}, replicas {replicas_and_hops}{timeouts}"
         if view.owner
         else "no ring: 'mrcore cluster ring' says why; only the coordinator tracks file locations"
     )
-    rows = [[key, ", ".join(some)] for key, some in view.holders.items()]
+    rows = [[key, ", ".join(holders)] for key, holders in view.holders.items()]
     write_out("\n".join(table(["key", "holders"], rows)) if rows else "not found on any worker")
     return 0

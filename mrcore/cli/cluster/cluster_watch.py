@@ -1,8 +1,8 @@
-"""``mrcore cluster watch``: prints all that is known of a cluster as a line of JSON, again and again.
+"""``mrcore cluster watch``: periodically prints the state of a cluster as one line of JSON.
 
-A line has ``at``, in seconds since 1970, and either ``error`` or what ``show --json`` prints. Then it also has
-``members``, ``ring`` and ``datasets``, or says in ``missing`` why not. Threads ask for these three, and less often,
-because a ring with dead members takes long to answer.
+Each line has ``at`` (Unix time in seconds), and either ``error`` or the output of ``show --json``. In the second case
+it also has ``members``, ``ring`` and ``datasets``; ``missing`` gives the reason for any that is absent. Background
+threads poll these three at a lower rate, because a ring with dead members is slow to respond.
 """
 
 from __future__ import annotations
@@ -31,16 +31,16 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 PATIENCE_S = 3.0
-"""For the coordinator to be reached, and as long for its answer."""
+"""The timeout for connecting to the coordinator, and again for its reply."""
 SLOW_BY = 5
-"""Members, ring and datasets are asked for so many times less often."""
+"""Members, ring and datasets are polled at this multiple of the output interval."""
 HOLDERS_MAX = 50
 HOLDERS_S = 60.0
-"""Of how many datasets it says who has them, and for how long that holds while their copies do not change."""
+"""Hosts are listed for the newest ``HOLDERS_MAX`` datasets, and cached this long unless the replicas change."""
 
 
 class _Part:
-    """Something that a thread asks for."""
+    """Polls one section of the output in a background thread, and keeps the latest (value, error message) pair."""
 
     def __init__(self, name: str, find: Callable[[], object], every_s: float) -> None:
         self.name = name
@@ -52,7 +52,7 @@ class _Part:
         threading.Thread(target=self._run, name=f"mrcore-{name}", daemon=True).start()
 
     def _run(self) -> None:
-        while self.is_wanted.wait():  # only while the coordinator answers
+        while self.is_wanted.wait():  # set only while the coordinator responds
             try:
                 self.found = self._find(), ""
             except MrcoreError as error:
@@ -63,7 +63,7 @@ class _Part:
 
 
 class ClusterWatch:
-    """See the module."""
+    """Polls a cluster and prints its state as JSON Lines."""
 
     def __init__(self, cluster: Cluster, every_s: float) -> None:
         self._cluster = cluster
@@ -71,49 +71,57 @@ class ClusterWatch:
         self._holders: dict[SeenDataset, tuple[float, list[dict[str, object]]]] = {}
 
     def run(self) -> NoReturn:
-        """Prints lines until a signal comes, or nobody reads them."""
-        finders: dict[str, Callable[[], object]] = {
+        """Prints one line per interval, until a signal arrives or the output pipe is closed."""
+        fetchers: dict[str, Callable[[], object]] = {
             "members": lambda: json_of_members(self._ask(AskMembers(), MembersView))["members"],
             "ring": lambda: json_of_members(self._ask(AskRing(), RingView)),
             "datasets": self._datasets,
         }
-        parts = [_Part(name, find, SLOW_BY * self._every_s) for name, find in finders.items()]
+        pollers = [_Part(name, fetch, SLOW_BY * self._every_s) for name, fetch in fetchers.items()]
         while True:
             try:
-                line = self._look(parts)
+                line = self._look(pollers)
             except MrcoreError as error:
                 line = {"error": str(error)}
             write_json({"at": time.time()} | line)
             time.sleep(self._every_s)
 
-    def _look(self, parts: list[_Part]) -> dict[str, Any]:
+    def _look(self, pollers: list[_Part]) -> dict[str, Any]:
+        """Returns the cluster's current state, waiting up to a second for the pollers' first results."""
         line = json_of_view(ask(self._cluster, AskView(), View, PATIENCE_S, connect_s=PATIENCE_S))
         line["missing"] = {}
-        for part in parts:
-            part.is_wanted.set()
-        until_s = time.monotonic() + 1
-        for part in parts:
-            part.is_known.wait(max(0.0, until_s - time.monotonic()))
-            found, why = part.found
-            line |= {} if why else {part.name: found}
-            line["missing"] |= {part.name: why} if why else {}
+        for poller in pollers:
+            poller.is_wanted.set()
+        deadline_s = time.monotonic() + 1
+        for poller in pollers:
+            poller.is_known.wait(max(0.0, deadline_s - time.monotonic()))
+            found, why = poller.found
+            line |= {} if why else {poller.name: found}
+            line["missing"] |= {poller.name: why} if why else {}
         return line
 
-    def _ask(self, question: FromDriver, kind: type[T]) -> T:
-        return ask(self._cluster, question, kind, ANSWER_S, connect_s=PATIENCE_S)
+    def _ask(self, request: FromDriver, reply_type: type[T]) -> T:
+        return ask(self._cluster, request, reply_type, ANSWER_S, connect_s=PATIENCE_S)
 
     def _datasets(self) -> list[dict[str, object]]:
-        seen = self._ask(ListDatasets(), DatasetsSeen).datasets
+        """Returns all datasets as dicts. For the newest ones, ``holders`` lists the hosts that store them."""
+        datasets = self._ask(ListDatasets(), DatasetsSeen).datasets
         now_s = time.monotonic()
-        known = {one: found for one, found in self._holders.items() if now_s - found[0] < HOLDERS_S}
-        newest = sorted(seen, key=lambda one: one.written_ms)[-HOLDERS_MAX:]
-        self._holders = {one: known.get(one) or (now_s, self._holders_of(one.name)) for one in newest}
-        return [asdict(one) | {"holders": self._holders.get(one, (0, None))[1]} for one in seen]
+        unexpired = {dataset: entry for dataset, entry in self._holders.items() if now_s - entry[0] < HOLDERS_S}
+        newest = sorted(datasets, key=lambda dataset: dataset.written_ms)[-HOLDERS_MAX:]
+        self._holders = {
+            dataset: unexpired.get(dataset) or (now_s, self._holders_of(dataset.name)) for dataset in newest
+        }
+        return [asdict(dataset) | {"holders": self._holders.get(dataset, (0, None))[1]} for dataset in datasets]
 
     def _holders_of(self, name: str) -> list[dict[str, object]]:
-        found = self._ask(FindDataset(name), DatasetFound)
+        """Returns how many parts and bytes of a dataset each host stores."""
+        dataset = self._ask(FindDataset(name), DatasetFound)
         sizes = collections.defaultdict[str, list[int]](list)
-        for part, places in zip(found.parts, found.places, strict=False):
-            for host in dict.fromkeys([found.holders[at].host for at in places]):
+        for part, holder_indexes in zip(dataset.parts, dataset.places, strict=False):
+            for host in dict.fromkeys([dataset.holders[index].host for index in holder_indexes]):
                 sizes[host].append(part.size_bytes)
-        return [{"host": host, "parts": len(its), "bytes": sum(its)} for host, its in sorted(sizes.items())]
+        return [
+            {"host": host, "parts": len(part_sizes), "bytes": sum(part_sizes)}
+            for host, part_sizes in sorted(sizes.items())
+        ]
