@@ -24,8 +24,8 @@ for it indefinitely).
 A clock that differs from the coordinator's by more than half a second is reported.
 """
 _WAIT = """\
-A job is planned for the workers that it finds at its start. Only workers with this command's versions count. The
-coordinator need not be up yet.
+A job is planned for the workers that are available when it starts. Only workers that run the same software versions as
+this command are counted. The coordinator need not be up yet.
 """
 _RING = """\
 The Chord ring is a distributed index of file locations, kept by workers on different hosts. It needs four hosts; with

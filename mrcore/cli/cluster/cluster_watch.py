@@ -95,9 +95,11 @@ class ClusterWatch:
         deadline_s = time.monotonic() + 1
         for poller in pollers:
             poller.is_known.wait(max(0.0, deadline_s - time.monotonic()))
-            found, why = poller.found
-            line |= {} if why else {poller.name: found}
-            line["missing"] |= {poller.name: why} if why else {}
+            value, error = poller.found
+            if error:
+                line["missing"][poller.name] = error
+            else:
+                line[poller.name] = value
         return line
 
     def _ask(self, request: FromDriver, reply_type: type[T]) -> T:
