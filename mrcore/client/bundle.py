@@ -37,27 +37,31 @@ def job(inputs):
 """
 
 
-def bundle_of_file(given: str, data_files: Mapping[str, str] = {}) -> tuple[bytes, str]:
-    """Returns the zip of ``JOB.py[:NAME]`` with the modules and packages beside it, and the job's name in there.
+def bundle_of_file(job_spec: str, data_files: Mapping[str, str] = {}) -> tuple[bytes, str]:
+    """Zips ``JOB.py[:NAME]`` with the modules and packages in its directory.
+
+    Returns the zip, and the job's ``FILE[:NAME]`` within it.
 
     Args:
-        data_files: paths by name. The zip has them in :data:`DATA_FOLDER`.
+        data_files: maps names to local paths. The files are stored under :data:`DATA_FOLDER` in the zip.
 
     Raises:
         InputError: a file cannot be read.
-        UsageError: they are too large.
+        UsageError: the files are too large.
     """
-    path, colon, name = (given, "", "") if os.path.exists(given) or ":" not in given else given.rpartition(":")
+    path, colon, name = (
+        (job_spec, "", "") if os.path.exists(job_spec) or ":" not in job_spec else job_spec.rpartition(":")
+    )
     if not os.path.isfile(path):
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
-    folder, file = os.path.split(os.path.realpath(path))  # modules are beside the file, not beside a link to it
+    folder, file = os.path.split(os.path.realpath(path))  # modules are next to the real file, not a symlink to it
     file = file if file.endswith(".py") else os.path.basename(path)
-    others = _others(data_files, imported_libraries([os.path.realpath(path)], [folder], of_main=False))
-    return _zip(folder, {file: read_source(os.fsencode(path)), **others}), file + colon + name
+    extra_files = _others(data_files, imported_libraries([os.path.realpath(path)], [folder], of_main=False))
+    return _zip(folder, {file: read_source(os.fsencode(path)), **extra_files}), file + colon + name
 
 
 def bundle_of_object(job: object, data_files: Mapping[str, str] = {}) -> bytes:
-    """Returns the zip of a job or dataset in this program, with the modules and packages beside the program.
+    """Returns a zip of a pickled job or dataset, with the modules and packages in the main program's directory.
 
     Raises:
         SerializationError: it cannot be pickled.
@@ -68,57 +72,75 @@ def bundle_of_object(job: object, data_files: Mapping[str, str] = {}) -> bytes:
     repair_flag_pickles()
     try:
         pickled = dump_by_value(interpreter_settings()) + dump_by_value(job)
-    except Exception as error:  # the classes of the user decide what happens
+    except Exception as error:  # user classes can raise any exception while being pickled
         raise SerializationError(f"the job cannot be pickled: {error}: submit it as a file") from error
     main = getattr(sys.modules["__main__"], "__file__", None)
     folder = os.path.dirname(os.path.realpath(main)) if main and not _is_tool(main) else os.getcwd()
-    others = _others(data_files, imported_libraries([*checks_of_modules()], [folder], of_main=True))
-    return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled, **others})
+    extra_files = _others(data_files, imported_libraries([*checks_of_modules()], [folder], of_main=True))
+    return _zip(folder, {OBJECT_FILE.partition(":")[0]: _LOADER, "submitted_object.pickle": pickled, **extra_files})
 
 
 def bundle_of_files(sources: Mapping[str, str]) -> bytes:
-    """Returns the zip of some files, whose paths are given by their names in it. Errors are those of the others."""
+    """Returns a zip of local files. ``sources`` maps each name in the zip to a path.
+
+    Raises:
+        InputError: a file cannot be read.
+        UsageError: the files are too large.
+    """
     if sum(map(os.path.getsize, sources.values())) > BYTES_MAX:
         largest = max(sources.values(), key=os.path.getsize)
-        what = f"more than 64 MiB of shipped files: {shown(largest)} is the largest"
-        raise UsageError(f"{what}: copy the files to the service's machine, and add --on-server (on_server=)")
+        problem = f"more than 64 MiB of shipped files: {shown(largest)} is the largest"
+        raise UsageError(f"{problem}: copy the files to the service's machine, and add --on-server (on_server=)")
     return _packed({name: read_data_file(path) for name, path in sources.items()})
 
 
 def _others(data_files: Mapping[str, str], libraries: tuple[Library, ...]) -> dict[str, bytes]:
-    """Returns what a zip has beside code: the data files, and the versions of the libraries that the code imports."""
-    found = {f"{DATA_FOLDER}/{name}": read_data_file(path) for name, path in data_files.items()}
-    return found | ({LIBRARIES_FILE: json.dumps(libraries).encode()} if libraries else {})
+    """Returns a bundle's files other than code: data files, and the versions of the libraries that it imports."""
+    files = {f"{DATA_FOLDER}/{name}": read_data_file(path) for name, path in data_files.items()}
+    return files | ({LIBRARIES_FILE: json.dumps(libraries).encode()} if libraries else {})
 
 
 def _is_tool(path: str) -> bool:
-    """Whether the program is one that runs the user's code, such as a notebook's kernel."""
+    """Returns whether the main program is an installed tool that runs user code, such as a notebook kernel."""
     return os.path.abspath(path).startswith((sys.prefix + os.sep, sys.base_prefix + os.sep))
 
 
 def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
-    found = dict(files)
+    """Returns a zip of ``files`` and the Python modules in ``folder``. Raises UsageError above ``BYTES_MAX``."""
+    contents = dict(files)
     size = sum(map(len, files.values()))
     for name in _modules(folder):
-        if name not in found and size <= BYTES_MAX:
-            found[name] = read_source(os.fsencode(os.path.join(folder, name)))
-            size += len(found[name])
+        if name not in contents and size <= BYTES_MAX:
+            contents[name] = read_source(os.fsencode(os.path.join(folder, name)))
+            size += len(contents[name])
     if size > BYTES_MAX:
-        raise UsageError(f"more than 64 MiB of code and data files: {shown(folder)}: give the job a folder of its own")
-    return _packed(found)
+        raise UsageError(
+            f"more than 64 MiB of code and data files: {shown(folder)}: move the job into its own directory"
+        )
+    return _packed(contents)
 
 
 def _packed(files: Mapping[str, bytes]) -> bytes:
     packed = io.BytesIO()
-    with zipfile.ZipFile(packed, "w") as archive:  # not compressed: it is little, and no ratio can look like a bomb
+    # Uncompressed: bundles are small, and this way the service's zip bomb check cannot reject them.
+    with zipfile.ZipFile(packed, "w") as archive:
         for name, content in sorted(files.items()):
             archive.writestr(zipfile.ZipInfo(name), content)
     return packed.getvalue()
 
 
 def _modules(folder: str) -> Iterator[str]:
-    for place, inner, names in os.walk(folder):
-        inner[:] = [one for one in inner if one.isidentifier() and os.path.isfile(f"{place}/{one}/__init__.py")]
+    """Yields the relative paths of the importable modules in a directory and its packages."""
+    for directory, subdirs, names in os.walk(folder):
+        subdirs[:] = [
+            subdir
+            for subdir in subdirs
+            if subdir.isidentifier() and os.path.isfile(f"{directory}/{subdir}/__init__.py")
+        ]
         for name in names:
-            if name.endswith(".py") and name[:-3].isidentifier() and os.path.isfile(path := os.path.join(place, name)):
+            if (
+                name.endswith(".py")
+                and name[:-3].isidentifier()
+                and os.path.isfile(path := os.path.join(directory, name))
+            ):
                 yield os.path.relpath(path, folder)

@@ -1,4 +1,4 @@
-"""``mr.Client``: submits jobs to ``mrcore serve``, and finds them again."""
+"""``mr.Client``: submits jobs to ``mrcore serve``, and looks them up."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Client:
 
     Raises:
         UsageError: there is no URL, or it is plain HTTP to another machine.
-        InputError: there is no token, or others may read it.
+        InputError: there is no token, or other users can read its file.
 
     Example:
         This needs a service that ``mrcore serve`` has started on this machine.
@@ -84,15 +84,17 @@ class Client:
         """Submits a job, and returns its handle once the service has stored it. It then runs exactly once.
 
         Args:
-            job: a verb such as ``"wordcount"``; ``"JOB.py"`` or ``"JOB.py:NAME"``; or a ``MapReduce`` or ``Dataset`` of
-                this program. The Python files and packages beside the file, or the program, are uploaded with it.
-            inputs, output: paths on the service's machine, or URLs, which it reaches with its own settings and
-                credentials. Relative paths start at its first allowed folder, or at your current folder if you run
-                the service yourself on this machine.
+            job: a verb such as ``"wordcount"``; ``"JOB.py"`` or ``"JOB.py:NAME"``; or a ``MapReduce`` or ``Dataset``
+                object. The Python files and packages in the directory of the file, or of your program, are uploaded
+                with it.
+            inputs, output: paths on the service's machine, or URLs, which it accesses with its own settings and
+                credentials. Relative paths start at its first allowed directory, or at your current directory if you
+                run the service yourself on this machine.
             options: the verb's options, such as ``{"lower": True, "top": 20}``, ``{"regexp": ["^a"]}`` for ``grep``, or
-                ``{"mapper": "map.py"}`` for ``streaming``. Relative paths among them start at the first allowed folder.
-            arguments: for the class or function in a file.
-            combiner: False: map tasks shuffle all their values.
+                ``{"mapper": "map.py"}`` for ``streaming``. Relative paths among them start at the first allowed
+                directory.
+            arguments: passed to the class or function in the job file.
+            combiner: if False, map tasks shuffle all their values without combining them.
             priority: among your queued jobs, the highest priority starts first.
             workers, memory: resources to reserve on the service's machine.
             on_server: the file is under the service's ``--jobs-dir``; for ``streaming``, nothing is uploaded.
@@ -100,7 +102,7 @@ class Client:
             env, files: environment variables and local data files for a Python job; see :class:`mrcore.Local`. For
                 ``streaming``, they are its variables and its shipped files or directories, each as ``PATH`` or
                 ``PATH#NAME``. Local files that its commands name are uploaded too.
-            verb: what loads a job that is a file: ``"run"``, ``"score"`` or ``"rewrite"``.
+            verb: the command that runs a job file: ``"run"``, ``"score"`` or ``"rewrite"``.
 
         Raises:
             UsageError, InputError, OutputExistsError, AuthenticationError: the service refuses the job.
@@ -128,7 +130,7 @@ class Client:
         name = name or (getattr(job, "__name__", type(job).__name__) if file == OBJECT_FILE else "")
         submission = Submission(
             verb,
-            [self._path(one) for one in paths],
+            [self._path(path) for path in paths],
             None if output is None else self._path(output),
             dict(options),  # type: ignore[arg-type]
             file,
@@ -147,7 +149,8 @@ class Client:
             body = msgspec.json.encode(submission, enc_hook=unfolded)
         except (TypeError, ValueError) as error:
             raise UsageError(f"cannot submit this: {error}: use only UTF-8 strings, numbers and lists") from error
-        key = quote(os.fsencode(key), string.punctuation + " ") if key else str(uuid.uuid4())  # a header has only ASCII
+        # HTTP headers must be ASCII.
+        key = quote(os.fsencode(key), string.punctuation + " ") if key else str(uuid.uuid4())
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
         if (parent := current_parent()) is not None:
             headers["traceparent"] = f"00-{parent[0]}-{parent[1]}-{parent[2]:02d}"
@@ -156,14 +159,14 @@ class Client:
     def _code(
         self, job: object, verb: str, files: Mapping[str, str], *, on_server: bool
     ) -> tuple[str, str | None, str | None]:
-        """Returns the verb, the file and the bundle of a job. It sends the bundle."""
+        """Uploads the job's code if needed, and returns the submission's verb, file and bundle ID."""
         if isinstance(job, str | os.PathLike):
-            given = os.fspath(job)
-            if not given.endswith(".py") and ".py:" not in given:
-                return given, None, None
+            job_spec = os.fspath(job)
+            if not job_spec.endswith(".py") and ".py:" not in job_spec:
+                return job_spec, None, None
             if on_server:
-                return verb, given, None
-            packed, file = bundle_of_file(given, files)
+                return verb, job_spec, None
+            packed, file = bundle_of_file(job_spec, files)
         else:
             packed = bundle_of_object(self._checked(job), files)
             file = OBJECT_FILE
@@ -172,7 +175,7 @@ class Client:
     def _shipped(
         self, files: Path | Sequence[Path], options: Mapping[str, object], *, on_server: bool
     ) -> tuple[str | None, Mapping[str, object]]:
-        """Returns the bundle of a streaming job, which it sends, and the options that go with it."""
+        """Uploads the files of a Hadoop Streaming job. Returns the bundle ID, and options that refer to those files."""
         from mrcore.client.shipped import shipped_bundle
 
         paths = [os.fsdecode(path) for path in ([files] if isinstance(files, str | os.PathLike) else files)]
@@ -187,20 +190,22 @@ class Client:
         return self._requests.send("POST", "blobs", Blob, packed, {"Content-Type": "application/octet-stream"}).blob
 
     def _checked(self, job: object) -> object:
+        """Returns the object to pickle, after checking that the service has the same mrcore and Python versions."""
         from mrcore.dataflow.dataset import Dataset
         from mrcore.dataflow.mapreduce import object_of
         from mrcore.version import __version__
 
-        there = self._requests.get("version", dict[str, str])
-        if (there["mrcore"], there["python"].split(".")[:2]) != (__version__, [*map(str, sys.version_info[:2])]):
-            has = f"mrcore {there['mrcore']} and Python {there['python']}"
-            raise UsageError(f"the service has {has}, and cannot load objects of this program: submit a file")
+        versions = self._requests.get("version", dict[str, str])
+        if (versions["mrcore"], versions["python"].split(".")[:2]) != (__version__, [*map(str, sys.version_info[:2])]):
+            version_text = f"mrcore {versions['mrcore']} and Python {versions['python']}"
+            raise UsageError(f"the service has {version_text}, and cannot load objects of this program: submit a file")
         return job if isinstance(job, Dataset) else object_of(job)
 
-    def _path(self, given: Path) -> str:
-        refuse_folded(path := os.fsdecode(unfolded(given)))
-        is_here = self._requests.is_local and not path.startswith("cluster:") and not is_url(path)
-        return os.path.join(os.getcwd(), path) if is_here else path
+    def _path(self, user_path: Path) -> str:
+        """Returns the path to submit. If the service is local, a relative file path is made absolute."""
+        refuse_folded(path := os.fsdecode(unfolded(user_path)))
+        is_local_file = self._requests.is_local and not path.startswith("cluster:") and not is_url(path)
+        return os.path.join(os.getcwd(), path) if is_local_file else path
 
     def job(self, identity: str) -> ServedHandle:
         """Returns the handle of a job by its ID, or a unique part of it. ``last`` is your newest.
@@ -214,13 +219,13 @@ class Client:
             >>> mr.Client().job("last").status  # doctest: +SKIP
         """
         if identity == "last":
-            found = next(self.jobs(owner="me", limit=1), None) or next(self.jobs(limit=1), None)
-            ids = [] if found is None else [found.id]
+            newest = next(self.jobs(owner="me", limit=1), None) or next(self.jobs(limit=1), None)
+            ids = [] if newest is None else [newest.id]
         else:
-            ids = [one.id for one in self.jobs(search=identity, limit=1000) if identity and identity in one.id]
+            ids = [job.id for job in self.jobs(search=identity, limit=1000) if identity and identity in job.id]
         if len(ids) != 1:
-            what = "more than one job" if ids else "no job"
-            raise UsageError(f"{what} {identity!r}: {self.url}: 'mrcore jobs list' shows their IDs")
+            problem = "more than one job" if ids else "no job"
+            raise UsageError(f"{problem} {identity!r}: {self.url}: 'mrcore jobs list' shows their IDs")
         return ServedHandle(self._requests, ids[0])
 
     def jobs(

@@ -1,4 +1,4 @@
-"""The handle of a job that a service runs. It has no thread: it asks the service when it is asked."""
+"""The handle of a job that runs in a service. It has no background thread: it queries the service on demand."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ class ServedResult(NamedTuple):
     """The result of a job that ran in a service; it has the main attributes of :class:`mrcore.JobResult`.
 
     Attributes:
-        outputs: paths of the files on the service's machine, or the URL of an output in a store; none if the service
-            has kept what the job printed.
+        outputs: paths of the files on the service's machine, or the URL of an output in an object store. Empty if the
+            job printed its result, which the service then keeps.
     """
 
     outputs: tuple[str, ...]
@@ -47,8 +47,8 @@ class ServedResult(NamedTuple):
     def read(self) -> Iterator[Any]:
         """Downloads the output and yields its elements.
 
-        These are typed pairs for part files of a job in Python, ``(word, count)`` for verbs that count, and for all
-        else the lines as bytes, without their LF.
+        The elements are typed pairs for the part files of a Python job, ``(word, count)`` for counting verbs, and
+        otherwise lines as bytes, without their LF.
 
         Raises:
             InputError: a value is a pickle, which could run code from the service on this machine.
@@ -56,16 +56,19 @@ class ServedResult(NamedTuple):
         """
         from mrcore.formats.typed_text import PICKLE_MARK, parse_line
 
-        counts = self.handle.detail().verb in _COUNTING
+        is_counting_verb = self.handle.detail().verb in _COUNTING
         for part in self.handle.parts():
             for line in _lines(self.handle.read_part(part)):
                 if part.types and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
-                    raise InputError(f"a pickle, which can run code when read: {shown(part.file)}: download() it first")
+                    raise InputError(
+                        f"the output contains a pickle, which can run code when read: {shown(part.file)}: download() "
+                        "it first"
+                    )
                 if part.types:
                     yield parse_line(line, tuple(part.types))
                 else:
                     word, _, count = line.rpartition(b"\t")
-                    yield (word, int(count)) if counts else line
+                    yield (word, int(count)) if is_counting_verb else line
 
     def __repr__(self) -> str:
         return f"<ServedResult: {self.counters.get('records_out', 0):,} records, {self.seconds['total']:.3f} s>"
@@ -85,7 +88,8 @@ class ServedHandle(JobHandle[Any]):
         >>> handle.download("copy/")  # doctest: +SKIP
     """
 
-    def __init__(self, requests: Requests, identity: str) -> None:  # that of the base class prepares a job to run here
+    # Does not call the base initializer, which prepares a job to run locally.
+    def __init__(self, requests: Requests, identity: str) -> None:
         self._requests = requests
         self._id = identity
         self._path = f"jobs/{quote(identity, safe='')}"
@@ -120,8 +124,10 @@ class ServedHandle(JobHandle[Any]):
         job = self.detail()
         if job.state != "succeeded" or job.output is None or job.output.startswith("cluster:") or is_url(job.output):
             return (job.output,) if job.state == "succeeded" and job.output else ()
-        found = self._requests.get(f"{self._path}/output", Output)
-        return tuple([f"{found.path}/{part.file}" if found.has_manifest else str(found.path) for part in found.parts])
+        output = self._requests.get(f"{self._path}/output", Output)
+        return tuple(
+            [f"{output.path}/{part.file}" if output.has_manifest else str(output.path) for part in output.parts]
+        )
 
     @property
     def counters(self) -> Mapping[str, int]:
@@ -191,6 +197,7 @@ class ServedHandle(JobHandle[Any]):
         yield _end_of(self.detail())
 
     def _events_from(self, after: list[int]) -> Iterator[job_events.JobEvent]:
+        """Yields the recorded events from the cursor ``after[0]`` on, and advances the cursor in place."""
         while True:
             page = self._requests.get(f"{self._path}/events", EventPage, after=after[0])
             after[0] = page.next
@@ -218,23 +225,23 @@ class ServedHandle(JobHandle[Any]):
             raise CorruptionError(f"checksum mismatch: {shown(part.file)} of job {self._id}: run the job again")
 
     def download(self, folder: str | os.PathLike[str]) -> list[str]:
-        """Copies the output atomically into a new or empty folder, and returns the paths of its parts.
+        """Copies the output atomically into a new or empty directory, and returns the paths of its parts.
 
         Raises:
-            OutputExistsError: the folder has files, or cannot be written.
+            OutputExistsError: the directory has files, or cannot be written.
         """
         from mrcore.storage.outputs.copied_folder import copy_files
 
-        found = self._requests.get(f"{self._path}/output", Output)
-        parts = [*found.parts, *([Part("_manifest.json", 0)] if found.has_manifest else [])]
+        output = self._requests.get(f"{self._path}/output", Output)
+        parts = [*output.parts, *([Part("_manifest.json", 0)] if output.has_manifest else [])]
         files = [(part.file, self.read_part(part)) for part in parts]
-        copy_files(os.fsencode(folder), [*files, *([("_SUCCESS", iter(()))] if found.has_manifest else [])])
-        return [os.path.join(folder, part.file) for part in found.parts]
+        copy_files(os.fsencode(folder), [*files, *([("_SUCCESS", iter(()))] if output.has_manifest else [])])
+        return [os.path.join(folder, part.file) for part in output.parts]
 
     def logs(self, task: str | None = None, *, failed: bool = False) -> Iterator[bytes]:
-        """Yields what ``mrcore jobs logs`` prints."""
-        more = "" if task is None else f"&task={quote(task)}"
-        return self._requests.pieces(f"{self._path}/logs?failed={str(failed).lower()}{more}")
+        """Yields the job's logs in chunks, as ``mrcore jobs logs`` prints them."""
+        task_query = "" if task is None else f"&task={quote(task)}"
+        return self._requests.pieces(f"{self._path}/logs?failed={str(failed).lower()}{task_query}")
 
     def warnings(self) -> list[str]:
         """Returns the job's warnings so far, such as a library version mismatch."""
@@ -249,8 +256,8 @@ class ServedHandle(JobHandle[Any]):
 
 
 def progress_of(job: Job) -> Progress:
-    """Returns how far a job is, as a handle says it."""
-    phase = next((one for one in job.phases if one.name == job.phase), None)
+    """Converts the service's summary of a job to the ``Progress`` that a handle returns."""
+    phase = next((candidate for candidate in job.phases if candidate.name == job.phase), None)
     share, done, tasks = (0.0, 0, 0) if phase is None else (phase.percent / 100, phase.done, phase.tasks)
     return Progress(
         job.phase,
@@ -285,12 +292,12 @@ def _end_of(job: JobDetail) -> job_events.Ended:
 
 
 def _event_of(line: dict[str, Any]) -> job_events.JobEvent | None:
-    """Returns the event from which a line of the record was made; None if there is none."""
+    """Converts a line of the job's event log to an event, or returns None if it is unknown or malformed."""
     with contextlib.suppress(KeyError, ValueError, TypeError):
         match line["event"]:
             case "phase":
-                named = 0, line.get("operators", ""), line.get("plan_stage")
-                return job_events.StageBegan(line["name"], line["step"], line["stage"], line["tasks"], *named)
+                plan_fields = 0, line.get("operators", ""), line.get("plan_stage")
+                return job_events.StageBegan(line["name"], line["step"], line["stage"], line["tasks"], *plan_fields)
             case "worker":
                 return job_events.WorkerBegan(line["worker"], line["pid"])
             case "worker_ended":
@@ -299,7 +306,7 @@ def _event_of(line: dict[str, Any]) -> job_events.JobEvent | None:
                 return job_events.AttemptBegan(parse_attempt(line["attempt"]), line["worker"], line["speculative"])
             case "end":
                 attempt = parse_attempt(line["attempt"])
-                numbers = {one: line[one] for one in _NUMBERS if one in line}
+                numbers = {name: line[name] for name in _NUMBERS if name in line}
                 return job_events.AttemptEnded(attempt, line["worker"], line["outcome"], line.get("error", ""), numbers)
             case "note":
                 return job_events.Noted(line["kind"], line["text"], parse_attempt(line["attempt"]), line.get("at", 0))

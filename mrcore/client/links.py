@@ -1,4 +1,4 @@
-"""The URL at which a browser reaches the service, which may be another one than a program beside it has."""
+"""Builds the URL at which a browser reaches the service. Behind a proxy, it differs from the local URL."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from urllib.parse import urlsplit
 
 
 def public_url(url: str, proxied: str = "") -> str:
-    """Returns the URL for a browser, with a slash at its end.
+    """Returns the service's URL for a browser, with a trailing slash.
 
-    That is ``$MRCORE_LINK``, in which ``{port}`` stands for the service's port. Else, under JupyterHub, a service on
-    this machine has a path of the hub's proxy.
+    ``$MRCORE_LINK`` takes precedence; ``{port}`` in it stands for the service's port. Otherwise, under JupyterHub, a
+    local service is reached through the hub's proxy.
 
     Args:
         proxied: the URL of a proxy, if the service knows of one.
@@ -24,7 +24,7 @@ def public_url(url: str, proxied: str = "") -> str:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether a name or an address means this machine."""
+    """Returns whether a host is ``localhost`` or a loopback address."""
     import ipaddress
 
     try:

@@ -1,7 +1,7 @@
-"""Sends requests to the service with a token, and turns its refusals into mrcore's errors.
+"""Sends authenticated requests to the service, and converts its error responses to mrcore's errors.
 
-A request that may have been lost is sent again, so a service that restarts is not noticed. That is safe, because each
-one only reads, has an idempotency key, or does the same a second time.
+A request that may have been lost is retried, so callers do not notice a restart of the service. This is safe because
+every request is read-only, idempotent, or has an idempotency key.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ SERVER_VARIABLE = "MRCORE_SERVER"
 SILENCE_S = 330.0
 AGAIN_S = 60.0
 FIRST_S = 3.0
-"""How long an answer may take; how long a service that has answered may be away; and one that never has."""
+"""How long to wait for a response; to retry a service that has responded before; and to retry one that has not."""
 PIECE_BYTES = 1 << 20
 UPLOAD_BYTES = 64 << 10  # no proxy is likely to refuse a smaller body
-_SMALLER = "raise the proxy's limit (client_max_body_size in nginx), or keep fewer files beside the job's"
+_SMALLER = "raise the proxy's limit (client_max_body_size in nginx), or keep fewer files in the job's directory"
 _CLOSED = (ConnectionError, ssl.SSLEOFError)
 _TOKEN = re.compile(rb"^\s*(mrcore-api-[A-Za-z0-9_-]{43})\s*(?:#.*)?$", re.MULTILINE)
 _LOST = (OSError, http.client.HTTPException)
@@ -55,12 +55,12 @@ _KINDS: dict[int | str, type[MrcoreError]] = {
 
 
 class Requests:
-    """See the module. Any thread may use it: each request has a connection of its own.
+    """An HTTP client for the service's API, with retries. Thread-safe: each request has its own connection.
 
-    The arguments are those of :class:`mrcore.Client`.
+    The arguments are the same as for :class:`mrcore.Client`.
 
     Attributes:
-        url: without a slash at its end.
+        url: the service's URL, without a trailing slash.
         is_local: whether this user runs the service on this machine.
     """
 
@@ -80,14 +80,14 @@ class Requests:
         self._patience_s = FIRST_S
 
     def get(self, path: str, kind: type[T], **query: object) -> T:
-        """Returns the answer to a question; parameters that are None are left out."""
-        given = {name: value for name, value in query.items() if value is not None}
-        return self.send("GET", f"{path}?{urlencode(given)}" if given else path, kind)
+        """Sends a GET request and returns the response decoded as ``kind``. Omits query parameters that are None."""
+        parameters = {name: value for name, value in query.items() if value is not None}
+        return self.send("GET", f"{path}?{urlencode(parameters)}" if parameters else path, kind)
 
     def send(
         self, method: str, path: str, kind: type[T], body: bytes | None = None, headers: Mapping[str, str] = {}
     ) -> T:
-        """Returns the answer to a request for a path below ``/api/v1/``.
+        """Sends a request to a path under ``/api/v1/``, and returns the response decoded as ``kind``.
 
         Raises:
             MrcoreError: the service refuses it, or cannot be reached.
@@ -102,58 +102,59 @@ class Requests:
             raise ProtocolError(f"not a response from mrcore: {self.url}: {error}: check the URL") from error
 
     def pieces(self, path: str) -> Iterator[bytes]:
-        """Yields the bytes of a file. If it has an ETag, it goes on behind a broken connection."""
-        got = 0
-        tag = ""
+        """Downloads a file in chunks. If it has an ETag, the download resumes after a broken connection."""
+        received = 0
+        etag = ""
         while True:
             for _ in self._tries():
-                headers = {"Range": f"bytes={got}-", "If-Range": tag} if got else {}
-                before = got
+                headers = {"Range": f"bytes={received}-", "If-Range": etag} if received else {}
+                received_before = received
                 with self._lost_is_noted(), self._open("GET", path, None, headers) as response:
-                    if got and response.status != 206:
-                        raise InputError(f"changed while it was read: {self.url}: {path}: read it again")
-                    tag = response.getheader("ETag", '""')
+                    if received and response.status != 206:
+                        raise InputError(f"the file changed while it was read: {self.url}: {path}: read it again")
+                    etag = response.getheader("ETag", '""')
                     while piece := response.read1(PIECE_BYTES):
-                        got += len(piece)
+                        received += len(piece)
                         yield piece
                     if not response.length:
                         return
-                if got > before:  # so the service is not away
+                if received > received_before:  # progress restarts the retry timeout
                     break
 
     def events(self, path: str, seconds: float | None) -> Iterator[tuple[str, bytes]]:
-        """Yields the kind and the data of server-sent events, for ever or for some time."""
-        end = None if seconds is None else time.monotonic() + seconds
+        """Yields the type and data of server-sent events for ``seconds``, or forever if None. Reconnects as needed."""
+        deadline = None if seconds is None else time.monotonic() + seconds
         while True:
             for _ in self._tries():
                 kind = ""
-                has_heard = False
+                has_received = False
                 with self._lost_is_noted(), self._open("GET", path, None, {}) as response:
-                    for line in _lines(response, end):
+                    for line in _lines(response, deadline):
                         name, _, value = line.rstrip(b"\r\n").partition(b": ")
                         kind = value.decode(errors="replace") if name == b"event" else kind
-                        has_heard = True
+                        has_received = True
                         if name == b"data" and line.endswith(b"\n"):
                             yield kind, value
-                if end is not None and time.monotonic() >= end:
+                if deadline is not None and time.monotonic() >= deadline:
                     return
-                if has_heard:
+                if has_received:
                     time.sleep(0.1)
                     break
 
     def _tries(self) -> Iterator[None]:
-        """Yields until the service has been away for too long, and then raises what was wrong last."""
+        """Yields once per try, with exponential backoff. Raises the last error when the retry timeout expires."""
         pause_s = 0.05
-        end = None
+        deadline = None
         while True:
             yield
-            end = time.monotonic() + self._patience_s if end is None else end
-            if time.monotonic() >= end:
+            deadline = time.monotonic() + self._patience_s if deadline is None else deadline
+            if time.monotonic() >= deadline:
                 raise self._last_error
             time.sleep(pause_s := min(1.0, 2 * pause_s))
 
     @contextlib.contextmanager
     def _lost_is_noted(self) -> Iterator[None]:
+        """Suppresses a retryable error, and saves it for :meth:`_tries` to raise if all tries fail."""
         self._last_error = MrcoreError(f"truncated response: {self.url}: try again")
         try:
             yield
@@ -164,11 +165,15 @@ class Requests:
             self._last_error = MrcoreError(str(busy))
             self._last_error.exit_code = busy.exit_code
         except _LOST as error:
-            why = reason(error) if isinstance(error, OSError) else "its response is truncated or not HTTP"
-            self._last_error = _unreachable(f"cannot reach {self.url}: {why}")
+            cause = reason(error) if isinstance(error, OSError) else "its response is truncated or not HTTP"
+            self._last_error = _unreachable(f"cannot reach {self.url}: {cause}")
 
     @contextlib.contextmanager
     def _open(self, method: str, path: str, body: bytes | None, headers: Mapping[str, str]) -> Iterator[Any]:
+        """Sends one request on a new connection and yields the response. Raises an error for a status from 300.
+
+        The response's ``line`` attribute is the socket, so that the caller can change its timeout.
+        """
         connection = (
             http.client.HTTPConnection(self._host, self._port, timeout=10)
             if self._tls is None
@@ -177,23 +182,26 @@ class Requests:
         with contextlib.closing(connection):
             connection.connect()
             connection.sock.settimeout(SILENCE_S)
-            line = connection.sock
+            sock = connection.sock
             size = len(body or b"")
-            sent = {"Authorization": f"Bearer {self._token}", **headers}
+            all_headers = {"Authorization": f"Bearer {self._token}", **headers}
             try:
-                with contextlib.suppress(*_CLOSED):  # a proxy answers and closes without reading a body that it refuses
-                    connection.request(method, f"{self._base}/api/v1/{path}", body, sent)
+                # A proxy that rejects the body responds and closes without reading it.
+                with contextlib.suppress(*_CLOSED):
+                    connection.request(method, f"{self._base}/api/v1/{path}", body, all_headers)
                 response = connection.getresponse()
             except _CLOSED as error:
                 if size < UPLOAD_BYTES:
                     raise
-                what = f"the connection was closed during an upload of {size:,} bytes: {self.url}"
-                raise _Busy(f"{what}: the service has stopped, or a proxy refuses that size: {_SMALLER}", 7) from error
+                problem = f"the connection was closed during an upload of {size:,} bytes: {self.url}"
+                raise _Busy(
+                    f"{problem}: the service has stopped, or a proxy refuses that size: {_SMALLER}", 7
+                ) from error
             with response:
                 if response.status >= 300:
                     raise self._error_of(response, size)
                 self._patience_s = AGAIN_S
-                response.line = line  # type: ignore[attr-defined]
+                response.line = sock  # type: ignore[attr-defined]
                 yield response
 
     def _error_of(self, response: http.client.HTTPResponse, size: int) -> Exception:
@@ -207,7 +215,7 @@ class Requests:
 
 
 class _Busy(Exception):
-    """The service or a proxy asks to try again. ``exit_code`` is that of the error if all tries fail."""
+    """A temporary failure of the service or a proxy. ``exit_code`` is used for the final error if all tries fail."""
 
     def __init__(self, text: str, exit_code: int = 1) -> None:
         super().__init__(text)
@@ -215,7 +223,7 @@ class _Busy(Exception):
 
 
 def _proxy_error(url: str, response: http.client.HTTPResponse, size: int) -> Exception:
-    """Explains an answer that is not the service's, to a request whose body had ``size`` bytes."""
+    """Returns the error for a response that did not come from the service. ``size`` is the request body's length."""
     status = response.status
     where = f"{url}: status {status}"
     if status == 413:
@@ -234,23 +242,25 @@ def _proxy_error(url: str, response: http.client.HTTPResponse, size: int) -> Exc
     return ProtocolError(f"not a response from mrcore: {where}: {remedy}")
 
 
-def _unreachable(what: str) -> MrcoreError:
-    error = MrcoreError(f"{what}: check the URL, and whether 'mrcore serve' runs")
+def _unreachable(problem: str) -> MrcoreError:
+    error = MrcoreError(f"{problem}: check the URL, and whether 'mrcore serve' runs")
     error.exit_code = 7
     return error
 
 
-def _lines(response: Any, end: float | None) -> Iterator[bytes]:
+def _lines(response: Any, deadline: float | None) -> Iterator[bytes]:
+    """Yields the lines of an event stream until it ends or the monotonic ``deadline`` passes."""
     while True:
-        response.line.settimeout(45.0 if end is None else max(0.01, min(45.0, end - time.monotonic())))
+        response.line.settimeout(45.0 if deadline is None else max(0.01, min(45.0, deadline - time.monotonic())))
         if not (line := response.readline(PIECE_BYTES)):
             return
         yield line
-        if end is not None and time.monotonic() >= end:
+        if deadline is not None and time.monotonic() >= deadline:
             return
 
 
 def _parts(url: str) -> tuple[str, str, int | None, str]:
+    """Validates a service URL, and returns its scheme, host, port and path."""
     try:
         parts = urlsplit(url)
         scheme = parts.scheme
@@ -267,21 +277,29 @@ def _parts(url: str) -> tuple[str, str, int | None, str]:
     return scheme, host, port, parts.path
 
 
-def _same_place(ours: str, url: str) -> bool:
-    return url in (ours, ours.replace("//127.0.0.1:", "//localhost:"), ours.replace("//localhost:", "//127.0.0.1:"))
+def _same_place(local_url: str, url: str) -> bool:
+    """Returns whether two URLs are equal, treating ``localhost`` and ``127.0.0.1`` as the same host."""
+    return url in (
+        local_url,
+        local_url.replace("//127.0.0.1:", "//localhost:"),
+        local_url.replace("//localhost:", "//127.0.0.1:"),
+    )
 
 
-def _token(file: bytes | None, own: str) -> str:
-    """Returns the token. ``own`` is that of the service's own user, which counts if no other place has one."""
-    named = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
-    value = b"" if named else os.fsencode(os.environ.get(VARIABLE, ""))
-    path = named or usual_file()
-    if own and not named and not value:
-        return own
-    found = _TOKEN.search(value or (read_secret(path) if named or os.path.lexists(path) else b""))
-    if found is not None:
-        return found[1].decode()
-    if own and not file:  # the variables are for a cluster
-        return own
-    where = f"the variable {VARIABLE}" if value else shown(path)
-    raise InputError(f"no service token: {where}: set it to the output of 'mrcore token new --scope SCOPE'")
+def _token(file: bytes | None, owner_token: str) -> str:
+    """Returns the API token from ``file``, the environment, ``owner_token`` or the default file, in that order.
+
+    ``owner_token`` is the token of the user's own local service, or "" for any other service.
+    """
+    explicit_file = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
+    value = b"" if explicit_file else os.fsencode(os.environ.get(VARIABLE, ""))
+    path = explicit_file or usual_file()
+    if owner_token and not explicit_file and not value:
+        return owner_token
+    match = _TOKEN.search(value or (read_secret(path) if explicit_file or os.path.lexists(path) else b""))
+    if match is not None:
+        return match[1].decode()
+    if owner_token and not file:  # the environment holds a cluster token instead
+        return owner_token
+    source = f"the variable {VARIABLE}" if value else shown(path)
+    raise InputError(f"no service token: {source}: set it to the output of 'mrcore token new --scope SCOPE'")
