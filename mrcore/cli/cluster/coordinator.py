@@ -43,7 +43,7 @@ files (pass each to --token-file):
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore coordinator`` and its ``keys`` subcommand."""
     usage = "coordinator --state DIR [options]"
     parser = add_command(verbs, usage, "run a cluster's coordinator", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
@@ -76,7 +76,9 @@ def add_parser(verbs: Commands) -> None:
         help="serve /metrics and /healthz (default port: 7459); 'mrcore token show --metrics' prints the token",
     )
     metrics.add_argument("--metrics-cert", metavar="FILE", help="PEM certificate for HTTPS; required for remote access")
-    metrics.add_argument("--metrics-key", metavar="FILE", help="its private key (default: in the same file)")
+    metrics.add_argument(
+        "--metrics-key", metavar="FILE", help="the certificate's private key (default: in the same file)"
+    )
     keys = add_command(
         parser.add_commands(),
         "keys --peers A,B,C --out DIR [options]",
@@ -100,12 +102,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if not arguments.state:
         raise UsageError("a coordinator requires a state directory: add --state DIR")
     group = _group_of(arguments)
-    own = group.addresses[group.me] if group is not None else None
+    own_address = group.addresses[group.me] if group is not None else None
     addresses = (
-        (own,) if own and not arguments.listen else parse_addresses(arguments.listen or "127.0.0.1", COORDINATOR_PORT)
+        (own_address,)
+        if own_address and not arguments.listen
+        else parse_addresses(arguments.listen or "127.0.0.1", COORDINATOR_PORT)
     )
-    named = arguments.advertise
-    advertised = parse_addresses(named, COORDINATOR_PORT - 1) if named else ()
+    advertise_text = arguments.advertise
+    advertised = parse_addresses(advertise_text, COORDINATOR_PORT - 1) if advertise_text else ()
     tokens = TokenSource(None if arguments.token_file is None else os.fsencode(arguments.token_file))
     state = os.fsencode(arguments.state)
 
@@ -117,7 +121,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             from mrcore.distributed.pbft.pbft_coordinator import start_coordinator
 
             listen, peers = [
-                parse_addresses(one, COORDINATOR_PORT) if one else () for one in (arguments.listen, arguments.peers)
+                parse_addresses(text, COORDINATOR_PORT) if text else () for text in (arguments.listen, arguments.peers)
             ]
             return start_coordinator(options._replace(addresses=listen), peers=peers, number=arguments.id)
         if group is None:
@@ -135,10 +139,10 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _with_metrics(
     arguments: argparse.Namespace, tokens: TokenSource, start: Callable[[Callable[[str], None]], Measured]
 ) -> Callable[[Callable[[str], None]], Service]:
-    """Returns what starts a coordinator together with its port for metrics, if it is to have one.
+    """Returns ``start``, wrapped so that it also opens the metrics port if ``--metrics`` is given.
 
     Raises:
-        UsageError, InputError: the options do not fit together, or their files cannot be used.
+        UsageError, InputError: the metrics options conflict, or the certificate files cannot be used.
     """
     if arguments.metrics_key and not arguments.metrics_cert:
         raise UsageError("--metrics-key requires a certificate: add --metrics-cert FILE")
@@ -158,17 +162,17 @@ def _with_metrics(
 
 
 def _with_own_remedy(text: str) -> str:
-    """Returns an error with what a coordinator can do about a full disk, in the place of what a job can do."""
+    """Returns a disk-full message with the remedy for jobs replaced by the remedy for a coordinator."""
     from mrcore.storage.filesystem.files import ELSEWHERE
 
     return text.replace(ELSEWHERE, "move its --state to another disk")
 
 
 def _group_of(arguments: argparse.Namespace) -> Group | None:
-    """Returns the coordinators that share a log; None: this one is alone.
+    """Returns this coordinator's Raft group, or None without ``--log raft``.
 
     Raises:
-        UsageError: the options do not fit together.
+        UsageError: ``--peers``, ``--id`` or ``--join`` is missing, or conflicts with ``--log``.
     """
     if arguments.log == "file":
         if arguments.peers or arguments.id is not None or arguments.join:
@@ -182,12 +186,14 @@ def _group_of(arguments: argparse.Namespace) -> Group | None:
     from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses
 
     if not arguments.peers or arguments.id is None:
-        raise UsageError("--log raft needs --peers with all coordinators, and --id with the number of this one")
+        raise UsageError(
+            "--log raft needs --peers with all coordinators, and --id with this coordinator's position among them"
+        )
     return Group(parse_addresses(arguments.peers, COORDINATOR_PORT), arguments.id, joins=arguments.join)
 
 
 def run_keys(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Writes the files, and says what they are for."""
+    """Writes the key files of a PBFT cluster, and prints how to distribute them."""
     from mrcore.cli.printing.output import write_note
     from mrcore.distributed.pbft.key_files import make_keys
     from mrcore.net.addresses import COORDINATOR_PORT, parse_addresses

@@ -1,4 +1,4 @@
-"""``mrcore cluster put``, ``ls``, ``get``, ``check`` and ``rm``: named files on the disks of workers."""
+"""``mrcore cluster put``, ``ls``, ``get``, ``check`` and ``rm``: manage the datasets stored on workers."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 ANSWER_S = 30.0
 _CHECK = """\
-Each worker reads its own replicas. The exit status is 0 if every part has all its replicas in the end, and else 1.
+Each worker reads its own replicas. The exit status is 0 if every part has all its replicas after repair, and 1 if not.
 The last replica of a part is kept even if it is damaged.
 
 Workers also verify their replicas in the background, at up to 32 MiB/s: a GiB about once an hour, and any amount at
@@ -29,7 +29,7 @@ least weekly if that rate allows. See --scrub-interval of 'mrcore worker'.
 
 
 def add_actions(actions: Commands) -> None:
-    """Adds the subcommands."""
+    """Registers the dataset subcommands of ``mrcore cluster``."""
     put = add_command(
         actions,
         "put [options] NAME FILE ...",
@@ -61,15 +61,15 @@ def add_actions(actions: Commands) -> None:
     remove.add_argument("name", metavar="NAME", help="dataset name")
 
 
-def _name(given: str) -> str:
-    """Returns the name of a dataset that a user has given, perhaps as jobs have it: ``cluster:NAME``.
+def _name(argument: str) -> str:
+    """Returns the dataset name in an argument of the form ``NAME`` or ``cluster:NAME``.
 
     Raises:
-        UsageError: there can be none.
+        UsageError: the name is not a valid dataset name.
     """
     from mrcore.distributed.datasets.dataset_writer import check_name
 
-    name = given.removeprefix("cluster:").rstrip("/")
+    name = argument.removeprefix("cluster:").rstrip("/")
     check_name(name)
     return name
 
@@ -82,7 +82,7 @@ def _cluster(arguments: argparse.Namespace) -> Cluster:
 
 
 def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Writes a dataset."""
+    """Uploads files to the workers as a new dataset."""
     from mrcore.distributed.datasets.dataset_writer import DatasetWriter
 
     name = _name(arguments.name)
@@ -94,7 +94,7 @@ def run_put(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
-    """Returns the files that paths stand for. In a folder, they keep the names that they have there."""
+    """Expands ``paths`` into the parts of a new dataset. Files in a directory are named by their relative path."""
     from mrcore.base.urls import is_url
     from mrcore.distributed.datasets.dataset_writer import PartSource
     from mrcore.formats.codecs.compressed import HEAD_BYTES, compression_of
@@ -102,34 +102,34 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
     from mrcore.formats.discovery.paths import copied_paths
     from mrcore.storage.inputs.mapped import sample
 
-    found: dict[str, PartSource] = {}
-    for given in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, copied_paths(paths))])):
-        named = copied_paths([given], all_files=all_files)
-        top = os.path.join(os.fsencode(named[0]), b"")
-        for one in find_inputs(named, look=True):
-            if one.is_stream:
-                raise InputError(f"a stream cannot be stored in a dataset: {given}: save it as a file first")
-            inside = one.path.startswith(top) if is_url(top) else os.path.isdir(given)
-            name = os.fsdecode(os.path.relpath(one.path, top) if inside else os.path.basename(one.path))
-            if name in found:
+    parts: dict[str, PartSource] = {}
+    for path in paths if all_files else map(os.fsdecode, without_extras([*map(os.fsencode, copied_paths(paths))])):
+        input_paths = copied_paths([path], all_files=all_files)
+        root = os.path.join(os.fsencode(input_paths[0]), b"")
+        for source in find_inputs(input_paths, look=True):
+            if source.is_stream:
+                raise InputError(f"a stream cannot be stored in a dataset: {path}: save it as a file first")
+            is_in_directory = source.path.startswith(root) if is_url(root) else os.path.isdir(path)
+            name = os.fsdecode(os.path.relpath(source.path, root) if is_in_directory else os.path.basename(source.path))
+            if name in parts:
                 raise UsageError(f"duplicate file name {name}: pass their parent directory, or rename one")
-            if not name.isprintable():  # also with bytes that are no UTF-8
-                raise UsageError(f"file name is not printable: {shown(one.path)}: rename the file")
-            packing = one.packing
-            if is_url(one.path) and not packing:  # a listing looks only at a sample of the objects
-                packing = compression_of(one.path, sample(one.path, 0, HEAD_BYTES))
-            found[name] = PartSource(name, one.path, packing)
-    for name in found:
-        if folder := next((one for one in _folders_of(name) if one in found), None):
-            raise UsageError(f"{folder} is both a file and the directory of {name}: rename one of them")
-    if not found:
+            if not name.isprintable():  # also catches invalid UTF-8
+                raise UsageError(f"file name is not printable: {shown(source.path)}: rename the file")
+            compression = source.packing
+            if is_url(source.path) and not compression:  # a listing inspects only a sample of the objects
+                compression = compression_of(source.path, sample(source.path, 0, HEAD_BYTES))
+            parts[name] = PartSource(name, source.path, compression)
+    for name in parts:
+        if directory := next((parent for parent in _folders_of(name) if parent in parts), None):
+            raise UsageError(f"{directory} is both a file and the directory of {name}: rename one of them")
+    if not parts:
         raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one")
-    return list(found.values())
+    return list(parts.values())
 
 
 def _folders_of(name: str) -> list[str]:
-    """Returns all folders that a file is in, as its relative name has them."""
-    return [name[:at] for at, character in enumerate(name) if character == "/"]
+    """Returns all parent directories of a relative path: ``a`` and ``a/b`` for ``a/b/c``."""
+    return [name[:index] for index, character in enumerate(name) if character == "/"]
 
 
 def _count(parts: int) -> str:
@@ -143,19 +143,25 @@ def run_ls(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
 
-    seen = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    datasets = ask(_cluster(arguments), ListDatasets(), DatasetsSeen, ANSWER_S).datasets
     if arguments.json:
         from msgspec.structs import asdict
 
         from mrcore.cli.printing.json_output import write_json
 
-        write_json({"datasets": list(map(asdict, seen))})
+        write_json({"datasets": list(map(asdict, datasets))})
         return 0
     from mrcore.cli.printing.tables import table
 
     rows = [
-        [one.name, f"{one.parts:,}", f"{one.size_bytes:,}", f"{one.least} of {one.replicas}", _time(one.written_ms)]
-        for one in seen
+        [
+            dataset.name,
+            f"{dataset.parts:,}",
+            f"{dataset.size_bytes:,}",
+            f"{dataset.least} of {dataset.replicas}",
+            _time(dataset.written_ms),
+        ]
+        for dataset in datasets
     ]
     write_out("\n".join(table(["dataset", "parts", "bytes", "copies", "written"], rows) if rows else ["no dataset"]))
     return 0
@@ -168,28 +174,29 @@ def _time(ms: int) -> str:
 
 
 def _list_parts(arguments: argparse.Namespace) -> int:
+    """Prints the size and the hosts of each part of a dataset."""
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetFound, FindDataset
 
     name = _name(arguments.name)
-    found = ask(_cluster(arguments), FindDataset(name), DatasetFound, ANSWER_S)
-    if found.error:
-        raise InputError(found.error)
-    hosts = [sorted({found.holders[at].host for at in places}) for places in found.places]
+    dataset = ask(_cluster(arguments), FindDataset(name), DatasetFound, ANSWER_S)
+    if dataset.error:
+        raise InputError(dataset.error)
+    hosts = [sorted({dataset.holders[index].host for index in holder_indexes}) for holder_indexes in dataset.places]
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
 
         parts = [
-            {"name": part.name, "size_bytes": part.size_bytes, "xxh3": part.check.hex(), "hosts": some}
-            for part, some in zip(found.parts, hosts, strict=True)
+            {"name": part.name, "size_bytes": part.size_bytes, "xxh3": part.check.hex(), "hosts": part_hosts}
+            for part, part_hosts in zip(dataset.parts, hosts, strict=True)
         ]
-        write_json({"name": name, "written_ms": found.written_ms, "parts": parts})
+        write_json({"name": name, "written_ms": dataset.written_ms, "parts": parts})
         return 0
     from mrcore.cli.printing.tables import table
 
     rows = [
-        [part.name, f"{part.size_bytes:,}", ", ".join(some) or "unavailable"]
-        for part, some in zip(found.parts, hosts, strict=True)
+        [part.name, f"{part.size_bytes:,}", ", ".join(part_hosts) or "unavailable"]
+        for part, part_hosts in zip(dataset.parts, hosts, strict=True)
     ]
     write_out("\n".join(table(["part", "bytes", "hosts"], rows) if rows else ["no part"]))
     return 0
@@ -205,32 +212,33 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_check(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Verifies datasets, and prints what was wrong with them."""
+    """Verifies and repairs datasets, and prints the problems found. Returns 1 if any remains, otherwise 0."""
     from mrcore.distributed.datasets.dataset_check import check_dataset
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.dataset_messages import DatasetsSeen, ListDatasets
 
     cluster = _cluster(arguments)
-    listed = ask(cluster, ListDatasets(), DatasetsSeen, ANSWER_S).datasets
-    wanted = {dataset.name: dataset.replicas for dataset in listed}
-    checked = []
-    for name in [_name(given) for given in arguments.names] or wanted:
-        checked.append(check_dataset(cluster, name, wanted.get(name, 1)))
+    datasets = ask(cluster, ListDatasets(), DatasetsSeen, ANSWER_S).datasets
+    wanted_replicas = {dataset.name: dataset.replicas for dataset in datasets}
+    results = []
+    for name in [_name(argument) for argument in arguments.names] or wanted_replicas:
+        results.append(check_dataset(cluster, name, wanted_replicas.get(name, 1)))
         if not arguments.json:
-            write_out("\n".join(_check_lines(checked[-1], wanted.get(name, 1))))
+            write_out("\n".join(_check_lines(results[-1], wanted_replicas.get(name, 1))))
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
 
-        described = [
-            dataset._asdict() | {"findings": [finding._asdict() for finding in dataset.findings]} for dataset in checked
+        json_results = [
+            dataset._asdict() | {"findings": [finding._asdict() for finding in dataset.findings]} for dataset in results
         ]
-        write_json({"datasets": described})
-    elif not checked:
+        write_json({"datasets": json_results})
+    elif not results:
         write_out("no dataset")
-    return int(any(not finding.is_repaired for dataset in checked for finding in dataset.findings))
+    return int(any(not finding.is_repaired for dataset in results for finding in dataset.findings))
 
 
 def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
+    """Returns the report for one checked dataset: a line per problem, then a summary."""
     repaired = sum(finding.is_repaired for finding in dataset.findings)
     faulty = len(dataset.findings) - repaired
     outcome = ", ".join(
@@ -238,12 +246,16 @@ def _check_lines(dataset: CheckedDataset, wanted_replicas: int) -> list[str]:
     )
     verified = f"{dataset.replicas:,} replica{'s' if dataset.replicas != 1 else ''} verified"
     return [
-        *[f"cluster:{dataset.name}/{one.part}: {_told_finding(one, wanted_replicas)}" for one in dataset.findings],
+        *[
+            f"cluster:{dataset.name}/{finding.part}: {_told_finding(finding, wanted_replicas)}"
+            for finding in dataset.findings
+        ],
         f"cluster:{dataset.name}: {_count(dataset.parts)}, {verified}: {outcome or 'all intact'}",
     ]
 
 
 def _told_finding(finding: Finding, wanted_replicas: int) -> str:
+    """Returns what is wrong with a part's replicas, followed by "repaired" or by a remedy."""
     faults = [f"damaged on {', '.join(finding.damaged_on)}"] if finding.damaged_on else []
     if finding.unreachable_on:
         faults.append(f"no answer from {', '.join(finding.unreachable_on)}")
@@ -251,10 +263,10 @@ def _told_finding(finding: Finding, wanted_replicas: int) -> str:
         return f"{', '.join(faults)}: repaired"
     faults.append(f"{finding.intact} of {wanted_replicas} replicas are intact")
     if finding.unreachable_on or not finding.damaged_on:
-        how = "start the workers that held it, or some on further hosts, and check again"
+        remedy = "start the workers that held it, or some on further hosts, and check again"
     else:
-        how = "see the workers' logs, and check again" if finding.intact else "write the dataset again"
-    return f"{', '.join(faults)}: {how}"
+        remedy = "see the workers' logs, and check again" if finding.intact else "write the dataset again"
+    return f"{', '.join(faults)}: {remedy}"
 
 
 def run_rm(arguments: argparse.Namespace, closed: set[int]) -> int:

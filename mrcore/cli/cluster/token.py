@@ -1,4 +1,4 @@
-"""``mrcore token``: makes the tokens of a cluster and of the service, and prints what others need of them."""
+"""``mrcore token``: creates and prints the tokens of a cluster and of the job service."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ mrcore token show --join | ssh worker7 \\
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore token`` and its subcommands."""
     parser = add_command(verbs, "token COMMAND ...", "manage cluster and service tokens", notes=_PLACES, about=_ABOUT)
     actions = parser.add_commands()
     examples = "mrcore token new\nmrcore token new --scope submitter --name ci --expires 30d"
@@ -45,22 +45,22 @@ def add_parser(verbs: Commands) -> None:
     new.set_defaults(run=run_new)
     new.add_argument("--token-file", metavar="FILE", help="file to write; without it, a service token is printed")
     new.add_argument("--replace", action="store_true", help="replace the tokens in an existing file")
-    served = new.group("service token")
-    served.add_argument(
+    service_group = new.group("service token")
+    service_group.add_argument(
         "--scope",
         choices=("viewer", "submitter", "admin"),
         help="viewer: reads all jobs and outputs; submitter: also runs code; admin: full access",
     )
-    served.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")
-    served.add_argument("--expires", metavar="TIME", help="lifetime, such as 30d (default: unlimited)")
-    lists = add_command(actions, "list [options]", "list service tokens", "mrcore token list")
-    lists.set_defaults(run=run_served)
-    lists.add_argument("--json", action="store_true", help="print JSON")
+    service_group.add_argument("--name", metavar="NAME", help="token name, recorded as the owner of its jobs")
+    service_group.add_argument("--expires", metavar="TIME", help="lifetime, such as 30d (default: unlimited)")
+    list_parser = add_command(actions, "list [options]", "list service tokens", "mrcore token list")
+    list_parser.set_defaults(run=run_served)
+    list_parser.add_argument("--json", action="store_true", help="print JSON")
     summary = "revoke a service token; its jobs keep running"
     revoke = add_command(actions, "revoke [options] NAME", summary, "mrcore token revoke ci")
     revoke.set_defaults(run=run_served)
     revoke.add_argument("name", metavar="NAME", help="a name from 'mrcore token list'")
-    for group in (served, lists, revoke):
+    for group in (service_group, list_parser, revoke):
         add_state(group)
     show = add_command(actions, "show [options]", "print the newest cluster tokens", _SHOW, _PLACES)
     show.set_defaults(run=run_show)
@@ -69,11 +69,11 @@ def add_parser(verbs: Commands) -> None:
     kinds.add_argument("--submit", action="store_true", help="only the submit token, for drivers")
     kinds.add_argument("--metrics", action="store_true", help="the read-only token for the coordinator's /metrics")
     show.add_argument("--token-file", metavar="FILE", help="the coordinator's token file")
-    add_verbose(new, show, lists, revoke)
+    add_verbose(new, show, list_parser, revoke)
 
 
 def run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Does something with the tokens of the service."""
+    """Creates, lists or revokes service tokens, depending on the subcommand."""
     from mrcore.cli.cluster import token_served
 
     actions = {"new": token_served.run_new, "list": token_served.run_list, "revoke": token_served.run_revoke}
@@ -82,7 +82,7 @@ def run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Makes the file, and says where it is."""
+    """Creates the cluster's token file and prints its path. With ``--scope``, creates a service token instead."""
     from mrcore.net.tokens import file_to_write, make_file
 
     if arguments.scope is not None:
@@ -102,7 +102,7 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_open()
     source = TokenSource(os.fsencode(arguments.token_file or ""))
     if arguments.metrics:
-        source.newest(SUBMIT)  # it says what to do if there is none
+        source.newest(SUBMIT)  # raises an error with a remedy if there is no submit token
         write_out(source.for_scrapers()[0].decode())
         return 0
     kinds = [JOIN] if arguments.join else [SUBMIT] if arguments.submit else [JOIN, SUBMIT]

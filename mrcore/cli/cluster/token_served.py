@@ -1,6 +1,6 @@
-"""``mrcore token new --scope``, ``list`` and ``revoke``: the tokens of the service of this user on this machine.
+"""``mrcore token new --scope``, ``list`` and ``revoke``: manage the tokens of this user's local job service.
 
-They use its database, so they work whether it runs or not.
+These commands access the service's database directly, so the service need not be running.
 """
 
 from __future__ import annotations
@@ -31,21 +31,22 @@ if TYPE_CHECKING:
 
 @contextlib.contextmanager
 def _transaction(arguments: argparse.Namespace) -> Iterator[sqlite3.Connection]:
+    """Yields a connection to the service's database in a write transaction, and commits on success."""
     use_state(arguments)
-    folder = state_folder()
+    directory = state_folder()
     try:
-        with contextlib.closing(connect(folder)) as db:
+        with contextlib.closing(connect(directory)) as db:
             db.execute("BEGIN IMMEDIATE")
             yield db
             db.execute("COMMIT")
     except Refusal as refusal:
         raise UsageError(str(refusal)) from None
     except sqlite3.Error as error:
-        raise error_of(error, os.path.join(folder, NAME)) from error
+        raise error_of(error, os.path.join(directory, NAME)) from error
 
 
 def run_new(arguments: argparse.Namespace) -> None:
-    """Makes a token, and prints it or writes it into a file."""
+    """Creates a service token, and prints it or writes it to ``--token-file``."""
     check_open()
     seconds = None if arguments.expires is None else parse_duration(arguments.expires, "--expires", least=1) / 1e6
     if seconds is not None and seconds > 3e9:
@@ -69,13 +70,16 @@ def run_list(arguments: argparse.Namespace) -> None:
     if arguments.json:
         write_out(msgspec.json.encode(tokens).decode())
     elif tokens:
-        rows = [(one.name, one.scope, one.created, one.expires or "never", one.last_used or "never") for one in tokens]
+        rows = [
+            (token.name, token.scope, token.created, token.expires or "never", token.last_used or "never")
+            for token in tokens
+        ]
         write_out(*table(("NAME", "SCOPE", "CREATED", "EXPIRES", "LAST USED"), rows))
     else:
-        write_note("mrcore: the service has no token yet: make one with 'mrcore token new --scope SCOPE'")
+        write_note("mrcore: the service has no token yet: create one with 'mrcore token new --scope SCOPE'")
 
 
 def run_revoke(arguments: argparse.Namespace) -> None:
-    """Ends a token."""
+    """Revokes the named service token."""
     with _transaction(arguments) as db:
         access.revoke_token(db, ON_MACHINE, shown(arguments.name))

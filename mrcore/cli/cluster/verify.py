@@ -14,7 +14,7 @@ needs no network. Compare the printed fingerprint with the one from 'mrcore coor
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore verify``."""
     parser = add_command(
         verbs,
         "verify [options] FILE DIR",
@@ -30,18 +30,23 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints who has signed the output; an error names the part that does not fit."""
+    """Verifies an output against its receipt, and prints how many coordinators signed it.
+
+    If a part does not match the receipt, the error names that part.
+    """
     from mrcore.cli.printing.output import write_out
     from mrcore.distributed.pbft.receipts import check_receipt
     from mrcore.errors import CorruptionError
 
-    found = check_receipt(os.fsencode(arguments.receipt), os.fsencode(arguments.output))
-    fingerprint = found.members.fingerprint
+    receipt = check_receipt(os.fsencode(arguments.receipt), os.fsencode(arguments.output))
+    fingerprint = receipt.members.fingerprint
     if arguments.fingerprint not in (None, fingerprint):
-        raise CorruptionError(f"signed by another cluster: {arguments.receipt}: its fingerprint is {fingerprint}")
-    size = len(found.members.coordinators)
+        raise CorruptionError(
+            f"the receipt was signed by another cluster: {arguments.receipt}: its fingerprint is {fingerprint}"
+        )
+    total = len(receipt.members.coordinators)
     write_out(
-        f"{found.parts:,} parts, {found.bytes:,} bytes: signed by {found.signed} of {size} coordinators, "
+        f"{receipt.parts:,} parts, {receipt.bytes:,} bytes: signed by {receipt.signed} of {total} coordinators, "
         f"fingerprint {fingerprint}"
     )
     return 0

@@ -30,15 +30,15 @@ A worker that reaches its coordinator over loopback listens only there, until an
 the address by which that machine reached the coordinator.
 """
 PATIENCE_S = 60
-"""Systemd kills a service 90 seconds after SIGTERM, and a worker may need 20 of them to close."""
+"""The default drain timeout. Systemd kills a service 90 s after SIGTERM, and a worker may need 20 s to close."""
 _PATIENCE_S_MAX = 7 * 86_400
 _LOOK_S = 0.05
-_IDLE_S_MIN = 1  # a worker looks twice a second whether a job needs it
+_IDLE_S_MIN = 1  # a worker checks for idleness only twice a second
 _TASK_BYTES_MIN = 16 << 20
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore worker``."""
     example = "mrcore worker --coordinator 10.0.0.1 -j 8 --memory 16G"
     parser = add_command(verbs, "worker [options]", "run a cluster worker", example, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
@@ -60,7 +60,7 @@ def add_parser(verbs: Commands) -> None:
         help=f"drain timeout after SIGTERM (default: {PATIENCE_S})",
     )
     common.add_argument(
-        "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for so long, such as 10m"
+        "--idle-timeout", metavar="TIME", help="exit when no job has needed this worker for this long, such as 10m"
     )
     common.add_argument(
         "--scrub-interval",
@@ -92,22 +92,22 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.net.tokens import TokenSource
     from mrcore.plan.options import WORKERS_MAX, check_number
 
-    place = place_of(arguments)
+    cluster = place_of(arguments)
     slots = resources.cores() if arguments.workers is None else arguments.workers
     check_number("workers", slots, 1, WORKERS_MAX)
     check_number("patience", arguments.patience, 0, _PATIENCE_S_MAX)
     memory = resources.available_memory() // 2 if arguments.memory is None else parse_size(arguments.memory)
     if memory < _TASK_BYTES_MIN * slots:
-        least = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
-        how = "raise --memory, or lower -j"
-        raise UsageError(f"not enough memory for a worker: {memory:,} bytes: {least}: {how}")
+        requirement = f"it needs {_TASK_BYTES_MIN >> 20} MiB for each task"
+        remedy = "raise --memory, or lower -j"
+        raise UsageError(f"not enough memory for a worker: {memory:,} bytes: {requirement}: {remedy}")
     idle_s = seconds_of(arguments.idle_timeout, "--idle-timeout")
     if idle_s is not None and idle_s < _IDLE_S_MIN:
         raise UsageError(f"--idle-timeout is too short: {arguments.idle_timeout}: write {_IDLE_S_MIN}s or more")
     plan = WorkerPlan(
         os.fsencode(arguments.dir) if arguments.dir else default_folder(write_line),
-        parse_addresses(place.coordinator, COORDINATOR_PORT),
-        TokenSource(place.token_file),
+        parse_addresses(cluster.coordinator, COORDINATOR_PORT),
+        TokenSource(cluster.token_file),
         slots,
         memory,
         None if arguments.disk is None else parse_size(arguments.disk),
@@ -128,22 +128,23 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _leaves_idle(service: WorkerService, idle_s: float | None) -> bool:
+    """Returns whether the worker's idle timeout has expired, and logs it if so."""
     if not service.look():
         return False
     write_line(f"stopping: no job has needed this worker for {idle_s:g} s")
     return True
 
 
-def _drain(service: WorkerService, requests: Requests, patience_s: int) -> None:
-    """After SIGTERM, waits until no job needs the worker, the time is over, or another signal comes."""
+def _drain(service: WorkerService, requests: Requests, timeout_s: int) -> None:
+    """After SIGTERM, waits until no job needs the worker, the timeout expires, or another signal arrives."""
     worker = service.worker
-    if worker is None or requests.number != signal.SIGTERM or not patience_s or not worker.is_awaited():
+    if worker is None or requests.number != signal.SIGTERM or not timeout_s or not worker.is_awaited():
         return
-    give_up = time.monotonic() + patience_s
-    worker.drain(patience_s)
-    write_line(f"draining: accepting no new tasks, and serving outputs for up to {patience_s} s")
+    deadline = time.monotonic() + timeout_s
+    worker.drain(timeout_s)
+    write_line(f"draining: accepting no new tasks, and serving outputs for up to {timeout_s} s")
     while requests.count == 1 and worker.is_awaited():
-        if time.monotonic() >= give_up:
+        if time.monotonic() >= deadline:
             write_line("drain timed out: jobs must recompute the outputs that they need from this worker")
             return
         time.sleep(_LOOK_S)

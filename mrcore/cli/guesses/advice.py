@@ -1,7 +1,7 @@
-"""Finds out what a failed command was probably meant to do, and returns an error message that says how to do that.
+"""Guesses what a failed command was meant to do, and builds an error message that suggests the right command.
 
-The functions get the words behind ``mrcore``, and return None if they know nothing better than the error. This module
-is imported only after an error.
+The functions take the arguments after ``mrcore``, and return None if they cannot improve on the original error. This
+module is imported only after an error.
 """
 
 from __future__ import annotations
@@ -31,25 +31,25 @@ if TYPE_CHECKING:
 
 _READ_ROWS_OR_TEXT = (*COMMANDS["text"], *COMMANDS["tables"], "stats", "dedup", "shuffle")
 _NO_DOCUMENTS = r"the records of CSV|no column of text|a text that is missing .*, line 1,|not an mrcore|a Parquet file,"
-"""Begins the errors of commands that have found a table where they expected something else."""
+"""Matches the start of the errors that commands raise when they get a table but expect another kind of input."""
 
 
 def for_unknown_command(words: Sequence[str]) -> str | None:
-    """Returns the message for words whose first operand is no command."""
-    at = next((at for at, word in enumerate(words) if not word.startswith("-")), None)
-    if at is None:
+    """Returns an error message with the mrcore equivalent of an unknown command, or None if there is none."""
+    index = next((index for index, word in enumerate(words) if not word.startswith("-")), None)
+    if index is None:
         return None
-    given = words[at]
-    name = given.lower().replace("_", "-")
-    rest = [*words[:at], *words[at + 1 :]]  # Miller has its formats before the command
+    typed_name = words[index]
+    name = typed_name.lower().replace("_", "-")
+    rest = [*words[:index], *words[index + 1 :]]  # Miller users put format options before the command
     commands = known.COMMANDS
     if name in known.TOOLS:
         commands = commands | known.SUBCOMMANDS
-        inner = next((word for word in rest if not word.startswith("-")), "")
-        if _looked_up(commands, inner):
-            name = inner
-        if inner and not is_file(inner):
-            rest.remove(inner)
+        subcommand = next((word for word in rest if not word.startswith("-")), "")
+        if _looked_up(commands, subcommand):
+            name = subcommand
+        if subcommand and not is_file(subcommand):
+            rest.remove(subcommand)
     recipes = _looked_up(commands, name)
     if recipes and "then" in rest:  # Miller's chain of commands
         recipes = (*[recipe for recipe in recipes if recipe in (known.PUT, known.RENAME)], known.CHAIN)
@@ -63,21 +63,21 @@ def for_unknown_command(words: Sequence[str]) -> str | None:
         recipes = (known.DROP,)
     elif re.match(r"(select|from|with)\s", name):
         recipes = (known.QUERY,)
-    elif not recipes and "." in name and is_file(given):
+    elif not recipes and "." in name and is_file(typed_name):
         recipes = (known.RUN,) if name.endswith(".py") else (known.HEAD, known.HEAD_LINES)
-        rest.insert(0, given)
-    return f"bad usage: unknown command {given!r}: {written(recipes, rest)}" if recipes else None
+        rest.insert(0, typed_name)
+    return f"bad usage: unknown command {typed_name!r}: {written(recipes, rest)}" if recipes else None
 
 
 def for_bad_usage(
     words: Sequence[str], message: str, flags: Collection[str], parse: Callable[[Sequence[str]], object]
 ) -> str | None:
-    """Returns the message for a command whose options or operands do not parse.
+    """Returns an error message that suggests how to fix invalid options or operands, or None without a suggestion.
 
     Args:
-        message: that of the parser.
-        flags: the options that the command has.
-        parse: raises UsageError for words that are no valid command.
+        message: the parser's error message.
+        flags: the options that the command accepts.
+        parse: raises UsageError if its words are not a valid command line.
     """
     verb, *rest = words
     unknown = re.match(r"bad usage: (?:unknown option (-[^\s:]+)|ambiguous option '(-[^']+)')", message)
@@ -95,7 +95,11 @@ def for_bad_usage(
         return f"{problem}: {advice}"
     recipes: Sequence[Recipe] = ()
     if verb == "top" and ("argument K" in message or flag in ("-n", "-k", "--top", "--limit", "--by")):
-        problem = problem if flag else "bad usage: top counts words, and needs their number first"
+        problem = (
+            problem
+            if flag
+            else ("bad usage: top counts words, and its first argument must be the number of words to print")
+        )
         recipes = (known.TOP_WORDS, *known.WITH_TABLE[verb])
     elif verb == "view" and "unknown command" in message and any(map(is_table, rest)):
         recipes = known.WITH_TABLE[verb]
@@ -105,7 +109,7 @@ def for_bad_usage(
 
 
 def for_failure(words: Sequence[str], message: str) -> str | None:
-    """Returns the message for a valid command that could not use its input."""
+    """Returns ``message`` plus a suggested command, for a valid command that failed on its input, or None."""
     verb, *rest = words or [""]
     has_table = any(map(is_table, rest))
     missing = re.match(r"cannot read: (.*): no such file|invalid number at field start: .* of '(.*)': ", message)
@@ -113,7 +117,8 @@ def for_failure(words: Sequence[str], message: str) -> str | None:
     recipes: Sequence[Recipe] = ()
     if verb == "head" and operand.isdecimal():
         recipes = (known.HEAD, known.HEAD_LINES)
-    elif verb == "head" and not has_table and "--skip-bad" in message and "://" not in message:  # text is no CSV
+    # Plain text that failed to parse as CSV.
+    elif verb == "head" and not has_table and "--skip-bad" in message and "://" not in message:
         recipes = (known.HEAD_LINES,)
     elif verb == "top" and message.startswith("top out of range: -"):
         recipes = (known.TOP_WORDS,)
@@ -131,13 +136,17 @@ def for_failure(words: Sequence[str], message: str) -> str | None:
 
 
 def _looked_up(table: Mapping[str, tuple[Recipe, ...]], name: str) -> tuple[Recipe, ...]:
+    """Returns the recipes for ``name`` from a table whose keys are space-separated names, or an empty tuple."""
     return next((recipes for names, recipes in table.items() if name in names.split()), ())
 
 
 def _renamed(
     words: Sequence[str], flag: str, flags: Collection[str], parse: Callable[[Sequence[str]], object]
 ) -> str | None:
-    """Returns what replaces an option, and the whole command with all such options replaced if that is valid."""
+    """Returns advice with the mrcore equivalent of the unknown option ``flag``, or None if there is none.
+
+    If replacing all such options gives a valid command line, the advice includes that command line.
+    """
     verb = words[0]
     replacement = _replacement_of(verb, flag if flag.startswith("--") else flag[:2], flags)
     if replacement is None:
@@ -145,18 +154,18 @@ def _renamed(
     advice = "name the input without an option" if replacement == "{}" else f"write {replacement.format('VALUE')}"
     advice = advice.removesuffix(" VALUE").replace(":VALUE", ":COLUMN")
     corrected = [verb]
-    left = iter(words[1:])
-    for word in left:
+    remaining_words = iter(words[1:])
+    for word in remaining_words:
         name, _, value = word.partition("=") if word.startswith("--") else (word[:2], "", word[2:])
         replacement = _replacement_of(verb, name, flags)
         if replacement is None:
             corrected.append(word)
-        elif "{}" in replacement and not (value := value or next(left, "")):
+        elif "{}" in replacement and not (value := value or next(remaining_words, "")):
             return advice
         else:
             corrected += [part.format(value) for part in replacement.split()]
     command = shlex.join(["mrcore", *corrected])
-    # Without a file, the option has probably taken that for its value.
+    # If a file has disappeared from the command, an option probably consumed it as its value.
     keeps_files = all(word in corrected for word in words[1:] if is_file(word))
     if keeps_files and len(command) <= COMMAND_LENGTH_MAX and "-h" not in words and "--help" not in words:
         with contextlib.suppress(UsageError):
@@ -166,6 +175,10 @@ def _renamed(
 
 
 def _replacement_of(verb: str, flag: str, flags: Collection[str]) -> str | None:
+    """Returns the template that replaces another tool's option, such as ``--select {}``, or None.
+
+    ``flags`` are the options that the command accepts. They are never replaced.
+    """
     if flag in flags:
         return None
     for verbs, names, replacement in known.RENAMED:

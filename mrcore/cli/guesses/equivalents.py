@@ -1,6 +1,7 @@
 """The equivalents of commands and options of coreutils, awk, Miller, xsv, csvkit, jq, DuckDB and Hadoop.
 
-These are tables only. :mod:`mrcore.cli.guesses.advice` looks into them, and the tests run every command in them.
+This module holds only lookup tables. :mod:`mrcore.cli.guesses.advice` uses them, and the tests run every command in
+them.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from mrcore.base.tuples import NamedTuple
 
 
 class Recipe(NamedTuple):
-    """A command for a purpose. Its placeholders are keys of :data:`EXAMPLES`."""
+    """A command template and its purpose. The placeholders are keys of :data:`EXAMPLES`."""
 
     purpose: str
     command: str
@@ -20,7 +21,7 @@ EXAMPLES = {
     "text": "book.txt",
     "two_tables": "sales.csv countries.csv",
     "columns": "country,amount",
-    "kept": "country,amount",  # the user has named the others
+    "kept": "country,amount",  # the columns to keep; the user named the ones to drop
     "key": "country",
     "value": "amount",
     "group": "country",
@@ -36,7 +37,7 @@ EXAMPLES = {
     "job": "count.py book.txt",
     "streaming": "-input book.txt -output out -mapper cat -reducer uniq",
 }
-"""What a placeholder stands for, unless the user's own words fill all placeholders of a command."""
+"""An example value for each placeholder, used unless the user's arguments fill all placeholders of a command."""
 
 SELECT = Recipe("keep some columns", "mrcore convert --select {columns} {table}")
 DROP = Recipe("drop some columns, by naming the others", "mrcore convert --select {kept} {table}")
@@ -68,7 +69,7 @@ CHAIN = Recipe(
 PUT = Recipe("compute a column", "python -c {put}")
 RENAME = Recipe("rename columns", "python -c {rename}")
 QUERY = Recipe(
-    "filter, group and sort rows, with options in the place of SQL",
+    "filter, group and sort rows, with options instead of SQL",
     "mrcore aggregate --where {condition} --by {key} --agg count,sum:{value} --sort count:desc {table}",
 )
 PRINT_ROWS = Recipe("print all rows", "mrcore convert {table}")
@@ -90,11 +91,11 @@ TO_JSON = Recipe("convert to JSON Lines", "mrcore convert --to jsonl {table}")
 TO_PARQUET = Recipe("convert to Parquet", "mrcore convert -o out.parquet {table}")
 JOIN = Recipe("join two tables", "mrcore join --on {key} {two_tables}")
 DIFFERENCE = Recipe("find the keys that a second table lacks", "mrcore join --how anti --on {key} {two_tables}")
-PARTITION = Recipe("write a folder for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
+PARTITION = Recipe("write a directory for each value", "mrcore convert --partition-by {key} -o parts/ {table}")
 RUN = Recipe("run a job written in Python", "mrcore run {job}")
 TRANSFORM = Recipe("change rows or lines in other ways, with a job written in Python", RUN.command)
 STREAMING = Recipe("run a Hadoop Streaming job, without Java", "mrcore streaming {streaming}")
-READ_URL = Recipe("read files, for which URLs such as hdfs://HOST/PATH may stand", "mrcore grep -h '' {text}")
+READ_URL = Recipe("read files or URLs such as hdfs://HOST/PATH", "mrcore grep -h '' {text}")
 JOBS = Recipe("list jobs", "mrcore jobs list")
 
 _AGGREGATES = {
@@ -147,7 +148,7 @@ COMMANDS: dict[str, tuple[Recipe, ...]] = {
     "man docs usage commands": (Recipe("list the commands", "mrcore --help"),),
     **_BY_AGGREGATE,
 }
-"""The recipes for commands that mrcore lacks. A key lists names."""
+"""The recipes for commands that mrcore lacks. Each key is a space-separated list of command names."""
 GROUPED: dict[str, tuple[Recipe, ...]] = {
     "count len nrows size": (FREQUENCIES,),
     "uniq unique": (VALUES, FIRST_OF_KEY),
@@ -162,11 +163,11 @@ GROUPED: dict[str, tuple[Recipe, ...]] = {
         for function, names in _AGGREGATES.items()
     },
 }
-"""The recipes that come first if such a command has one of :data:`GROUPING`."""
+"""The recipes that take precedence over :data:`COMMANDS` if the command line has a :data:`GROUPING` option."""
 GROUPING = ("-g", "--by", "--group-by", "--groupby", "--group", "--key", "--keys", "--subset")
 """The options whose value names the columns of a group."""
 TOOLS = ("mlr", "miller", "xsv", "qsv", "csvtk", "hadoop")
-"""The commands that have subcommands, which are in :data:`COMMANDS` or :data:`SUBCOMMANDS`."""
+"""Other tools that have subcommands. These are looked up in :data:`COMMANDS` and :data:`SUBCOMMANDS`."""
 SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
     "stats": (DESCRIBE,),
     "sort": (SORT,),
@@ -177,7 +178,7 @@ SUBCOMMANDS: dict[str, tuple[Recipe, ...]] = {
     "grep": (SEARCH,),
     "schema": (SCHEMA,),
 }
-"""The recipes for their subcommands that have the name of one of ours."""
+"""The recipes for subcommands of :data:`TOOLS` that have the same name as an mrcore command."""
 
 LIMITS = ("--limit", "--head", "--first", "--take", "--nrows", "--max-rows")
 DESCENDING = ("--desc", "--descending", "--reverse", "-r", "-R", "-nr", "-rn")
@@ -231,7 +232,7 @@ RENAMED: tuple[tuple[str, str, str], ...] = (
     ("", "--random-state --random-seed", "--seed {}"),
     ("", "--input --infile --file", "{}"),
 )
-"""Commands (empty: any), options that they lack, and what replaces these, with ``{}`` for the value."""
+"""Entries of (mrcore commands or "" for any, options of other tools, replacement with ``{}`` for the value)."""
 
 OPTIONS: dict[str, tuple[Recipe, ...]] = {
     f"{COLUMNS} --select --cut": (SELECT,),
@@ -267,7 +268,7 @@ OPTIONS_OF: dict[str, dict[str, tuple[Recipe, ...]]] = {
     "stats": {f"{COLUMNS} --select -s -f -c": (DESCRIBE_SOME,)},
     "shuffle": {"-n --head-count": (SAMPLE, SAMPLE_LINES)},
 }
-"""The same for one command. These come first."""
+"""The recipes for unknown options of specific commands. They take precedence over :data:`OPTIONS`."""
 
 IMPLIED: dict[Recipe, str] = {
     COUNT_LINES: "-l --lines",
@@ -277,7 +278,7 @@ IMPLIED: dict[Recipe, str] = {
     UNIQUE_ROWS: "-a",
     SCHEMA: "--names -n",
 }
-"""Options of other tools that ask for just what a recipe does."""
+"""Options of other tools that a recipe already implies, and that are therefore not reported as omitted."""
 
 WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
     "sort": (SORT,),
@@ -291,7 +292,7 @@ WITH_COLUMN: dict[str, tuple[Recipe, ...]] = {
     "extract": (SELECT,),
     "dedup": (VALUES,),
 }
-"""The recipes for commands that have got the name of a column in the place of a file."""
+"""The recipes for commands that were given a column name instead of a file."""
 
 WITH_TABLE: dict[str, tuple[Recipe, ...]] = {
     "sort": (SORT,),
@@ -302,14 +303,14 @@ WITH_TABLE: dict[str, tuple[Recipe, ...]] = {
     "view": (HEAD,),
     "inspect": (SCHEMA,),
 }
-"""The recipes for commands that are not meant for tables, but have got one."""
+"""The recipes for commands that were given a table although they are not meant for tables."""
 
 SYNONYMS = {
     "ls": "list", "ps": "list", "status": "show", "info": "show", "kill": "cancel stop", "stop": "cancel",
     "cancel": "stop", "start": "run", "log": "logs", "full": "outer", "ndjson": "jsonl", "feather": "arrow",
     "ipc": "arrow", "gz": "gzip", "zst": "zstd", "bz2": "bzip2", "words": "tokens", "rows": "lines",
 }  # fmt: skip
-"""Subcommands and values of options, each with those that mean the same."""
+"""Maps a subcommand or option value that a user may try to its space-separated mrcore synonyms."""
 AGGREGATES = {
     **{name: function for function, names in _AGGREGATES.items() for name in names.split()},
     "count_distinct": "distinct",
@@ -321,4 +322,4 @@ AGGREGATES = {
     "len": "count",
     "size": "count",
 }
-"""Our name for those of aggregates."""
+"""Maps the aggregate names of other tools to mrcore's names."""

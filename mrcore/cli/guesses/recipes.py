@@ -1,4 +1,4 @@
-"""Writes recipes as commands, with the files, columns and conditions of the command that the user has tried."""
+"""Fills in recipes (command templates) with the files, columns and conditions of the command that the user tried."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from mrcore.cli.guesses.equivalents import Recipe
 
-COMMAND_LENGTH_MAX = 400  # characters; a longer command, as of many files, would bury the advice
+COMMAND_LENGTH_MAX = 400  # characters; a longer command, such as one with many files, would obscure the advice
 _PACKED = r"(\.(gz|bz2|xz|zst|lz4))?"
 _TABLE = rf"(?i).*\.(csv|tsv|jsonl?|ndjson|parquet|arrow|feather){_PACKED}"
 _TEXT = rf"(?i).*\.(txt|log|py){_PACKED}"
@@ -36,29 +36,29 @@ _KEPT = {
     "--unique": ("convert", "head"),
     "--sort": ("convert", "head"),
 }
-"""Our own options without which a command would give another result, and the commands that take them."""
+"""The mrcore options that a suggestion must preserve to give the same result, and the commands that accept them."""
 _WITHOUT_VALUE = ("--no-header", "--unique")
 _OF_HADOOP = ("-input", "-output", "-mapper", "-reducer", "-file", "-files", "-D", "-numReduceTasks")
 
 
 def is_table(word: str) -> bool:
-    """Whether a word is named like a file of rows."""
+    """Whether a word has the file extension of a table format."""
     return re.fullmatch(_TABLE, word) is not None
 
 
 def is_file(word: str) -> bool:
-    """Whether a word names a file or folder, or looks as if it did."""
-    is_named_so = " " not in word and (is_table(word) or re.fullmatch(_TEXT, word) is not None or "://" in word)
-    return not word.startswith("-") and (is_named_so or os.path.exists(word))
+    """Whether a word is an existing path, or looks like a file name or a URL."""
+    looks_like_path = " " not in word and (is_table(word) or re.fullmatch(_TEXT, word) is not None or "://" in word)
+    return not word.startswith("-") and (looks_like_path or os.path.exists(word))
 
 
 def is_names(word: str) -> bool:
-    """Whether a word looks like names of columns."""
+    """Whether a word looks like a comma-separated list of column names."""
     return re.fullmatch(_NAMES, word) is not None and not is_file(word)
 
 
 def is_inverted(words: Sequence[str]) -> bool:
-    """Whether an option says that the operands name what is not wanted."""
+    """Whether the words include an option that inverts a selection, such as ``-v`` or ``--complement``."""
     return any(word in _INVERTING for word in words)
 
 
@@ -76,20 +76,22 @@ def output_format(words: Sequence[str]) -> str:
 def written(recipes: Sequence[Recipe], words: Sequence[str]) -> str:
     """Returns advice such as ``to count rows, run: mrcore aggregate --agg count a.csv``.
 
-    A command has the user's own words if they fill all of its placeholders. Otherwise it is an example throughout.
-    Those of the user's words that such a command does not reflect are named.
+    A command uses the user's arguments if they fill all of its placeholders, and the advice then lists any arguments
+    that it leaves out. Otherwise the command uses example values throughout.
 
     Args:
-        recipes: alternatives. If the user has named files, those for the other kind of file are left out.
-        words: what followed the name of the command.
+        recipes: the alternatives to suggest. If the user named files, recipes for the other kind of file (table or
+            text) are left out.
+        words: the user's arguments after the command name.
     """
     values = _values_in(words)
     kind = "table" if "table" in values else "text"
-    fitting = [recipe for recipe in recipes if kind in values and f"{{{kind}}}" in recipe.command]
-    return "; ".join([_sentence(recipe, values, words) for recipe in fitting or recipes])
+    matching = [recipe for recipe in recipes if kind in values and f"{{{kind}}}" in recipe.command]
+    return "; ".join([_sentence(recipe, values, words) for recipe in matching or recipes])
 
 
 def _sentence(recipe: Recipe, values: dict[str, str], words: Sequence[str]) -> str:
+    """Returns the advice for one recipe, filled in with ``values`` if they suffice, or else with example values."""
     if all(name in values for name in re.findall(r"\{(\w+)\}", recipe.command)):
         command = _with_options(recipe.command, values).format_map(values)
         if len(command) <= COMMAND_LENGTH_MAX:
@@ -101,7 +103,7 @@ def _sentence(recipe: Recipe, values: dict[str, str], words: Sequence[str]) -> s
 
 
 def _with_options(command: str, values: dict[str, str]) -> str:
-    """Returns a recipe's command with those of the user's options that it takes and lacks."""
+    """Returns a command template, extended with the user's options that the command accepts but the template lacks."""
     program, verb, *rest = command.split(" ")
     if verb == "head" and values.get("format", "csv") != "csv":  # head prints only CSV
         verb = "convert"
@@ -126,30 +128,31 @@ def _quoted(word: str) -> str:
 
 
 def _pairs_in(words: Sequence[str]) -> list[tuple[str, str]]:
-    """Returns each word behind the one before it. ``--name=value`` counts as two words."""
+    """Returns a (previous word, word) pair for each word. ``--name=value`` counts as two words."""
     parts = [part for word in words for part in (word.split("=", 1) if word.startswith("--") else [word])]
     return list(zip(["", *parts], parts, strict=False))
 
 
 def _kept_options(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
-    """Returns each option of :data:`_KEPT` that the user has given, as it is written with all its values."""
-    kept = {word: [word] for _, word in pairs if word in _WITHOUT_VALUE}
+    """Maps each :data:`_KEPT` option that the user passed to its shell-quoted text, with all its values."""
+    words_by_flag = {word: [word] for _, word in pairs if word in _WITHOUT_VALUE}
     for flag, value in pairs:
         if flag in _KEPT and flag not in _WITHOUT_VALUE and not value.startswith("--") and not is_file(value):
-            kept.setdefault(flag, []).extend([f"{flag}={value}"] if value.startswith("-") else [flag, value])
-    return {flag: " ".join(map(_quoted, words)) for flag, words in kept.items()}
+            words_by_flag.setdefault(flag, []).extend([f"{flag}={value}"] if value.startswith("-") else [flag, value])
+    return {flag: " ".join(map(_quoted, words)) for flag, words in words_by_flag.items()}
 
 
 def _values_in(words: Sequence[str]) -> dict[str, str]:
-    """Returns the values of those placeholders about which the words leave no doubt, quoted for a shell."""
+    """Returns shell-quoted values for the recipe placeholders that the user's arguments determine unambiguously."""
     pairs = _pairs_in(words)
-    no_inputs = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter", "--agg")
-    inputs = [word for before, word in pairs if before not in no_inputs]
+    non_input_flags = (*_OUTPUTS, "--seed", "--to", "--type", "--null", "--delimiter", "--agg")
+    inputs = [word for previous, word in pairs if previous not in non_input_flags]
     files = [word for word in inputs if is_file(word)]
     operands = [word for word in inputs if not word.startswith("-") and word not in files]
     if is_inverted(words):
         operands = []
     values = {"count": EXAMPLES["count"]} | _kept_options(pairs)
+    # Input files.
     if files and files[0].endswith(".py"):
         values["job"] = shlex.join(files)
     elif files:
@@ -157,22 +160,25 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
         if all(map(is_table, files)):
             values["table"] = values["text"]
             values |= {"two_tables": values["text"]} if len(files) == 2 else {}
+    # Column names.
     if len(names := list(dict.fromkeys(filter(is_names, operands)))) == 1:
         values["columns"] = shlex.quote(names[0])
         values["key"] = shlex.quote(names[0])
         direction = ":desc" if any(word in DESCENDING for word in words) else ""
         values["order"] = shlex.quote(",".join([name + direction for name in names[0].split(",")]))
         values |= {} if "," in names[0] else {"value": values["key"]}
-    if len(groups := [word for before, word in pairs if before in GROUPING and word in names]) == 1:
+    if len(groups := [word for previous, word in pairs if previous in GROUPING and word in names]) == 1:
         values["group"] = shlex.quote(groups[0])
         if len(others := [name for name in names if name != groups[0]]) == 1 and "," not in others[0]:
             values["aggregated"] = shlex.quote(others[0])
-    if seeds := [word for before, word in pairs if before == "--seed" and word.isdecimal()]:
+    # The seed, the output format and the row count.
+    if seeds := [word for previous, word in pairs if previous == "--seed" and word.isdecimal()]:
         values["seed"] = seeds[-1]
     if form := output_format(words):
         values["format"] = form
     if len(counts := [match[1] for word in inputs if (match := re.fullmatch(r"(?:-n?)?([1-9][0-9]{0,8})", word))]) == 1:
         values["count"] = counts[0]
+    # A single operand may be a condition, a search pattern, an assignment or a list of renames.
     if len(operands) == 1:
         if condition := condition_of(operands[0]):
             values["condition"] = shlex.quote(condition)
@@ -181,27 +187,30 @@ def _values_in(words: Sequence[str]) -> dict[str, str]:
         for name, call in (("put", assignment_of(operands[0])), ("rename", renaming_of(operands[0]))):
             if len(files) == 1 and (program := program_of(files[0], call)):
                 values[name] = _quoted(program)
-    if limits := [word for before, word in pairs if before in LIMITS and word == values["count"]]:
+    if limits := [word for previous, word in pairs if previous in LIMITS and word == values["count"]]:
         values["limit"] = limits[0]
-    keys = [(before, word) for before, word in pairs if word in names]
+    # Several sort keys in Miller's syntax, such as `-f a -nr b`.
+    keys = [(previous, word) for previous, word in pairs if word in names]
     if len(keys) > 1 and all(flag in _SORT_KEYS for flag, _ in keys):
         terms = [name + (":desc" if flag in DESCENDING else "") for flag, word in keys for name in word.split(",")]
         values["order"] = shlex.quote(",".join(terms))
     values |= _aggregation_in(pairs)
     if "--where" in values and "table" in values:
-        values["condition"] = " --where ".join([_quoted(word) for before, word in pairs if before == "--where"])
+        values["condition"] = " --where ".join([_quoted(word) for previous, word in pairs if previous == "--where"])
     if "-input" in words and "-output" in words:
         values["streaming"] = shlex.join(words[min(words.index(flag) for flag in _OF_HADOOP if flag in words) :])
     return values
 
 
 def _aggregation_in(pairs: Sequence[tuple[str, str]]) -> dict[str, str]:
-    """Returns the aggregates of ``--agg``, by default a count, or those of Miller's ``-a`` with its groups."""
-    given = dict(pairs)
-    if "-a" not in given:
+    """Returns placeholder values for an aggregation, from ``--agg`` (default: count) or Miller's ``-a -f -g``."""
+    value_by_flag = dict(pairs)
+    if "-a" not in value_by_flag:
         aggregates = aggregates_of(",".join([word for before, word in pairs if before == "--agg"]))
         return {"aggregates": shlex.quote(aggregates or "count")}
-    if not is_names(given.get("-f", "")) or not (aggregates := aggregates_of(given["-a"], given["-f"])):
+    if not is_names(value_by_flag.get("-f", "")) or not (
+        aggregates := aggregates_of(value_by_flag["-a"], value_by_flag["-f"])
+    ):
         return {}
-    groups = {"key": shlex.quote(given["-g"])} if is_names(given.get("-g", "")) else {}
+    groups = {"key": shlex.quote(value_by_flag["-g"])} if is_names(value_by_flag.get("-g", "")) else {}
     return {"aggregates": shlex.quote(aggregates), **groups}
