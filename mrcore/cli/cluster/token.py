@@ -105,6 +105,11 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
         source.newest(SUBMIT)  # raises an error with a remedy if there is no submit token
         write_out(source.for_scrapers()[0].decode())
         return 0
-    kinds = [JOIN] if arguments.join else [SUBMIT] if arguments.submit else [JOIN, SUBMIT]
+    if arguments.join:
+        kinds = [JOIN]
+    elif arguments.submit:
+        kinds = [SUBMIT]
+    else:
+        kinds = [JOIN, SUBMIT]
     write_out(*[source.newest(kind).decode() for kind in kinds])
     return 0
