@@ -1,4 +1,4 @@
-"""``mrcore run``: runs a job of the user's own, from a Python file."""
+"""``mrcore run``: loads a user's job from a Python file and runs it."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ In place of a dataset, the function may return write_kafka(..., run=False) or wr
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore run``."""
     parser = add_verb(
         verbs,
         "run [options] JOB.py[:NAME] [PATH ...] [-- ARG ...]",
@@ -62,18 +62,24 @@ def add_parser(verbs: Commands) -> None:
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("job", metavar="JOB.py[:NAME]", help="Python file, and the class or function in it")
     parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="input files (default: standard input)")
-    code = parser.group("job")
-    code.add_argument("--env", action="append", metavar="NAME", help="pass this environment variable to all workers")
-    code.add_argument("--file", action="append", metavar="FILE", help="send a file along, for mrcore.data_file(NAME)")
-    code.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
-    code.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
-    code.add_argument("--like-input", action="store_true", help="write documents and reports as the corpus commands do")
+    job_group = parser.group("job")
+    job_group.add_argument(
+        "--env", action="append", metavar="NAME", help="pass this environment variable to all workers"
+    )
+    job_group.add_argument(
+        "--file", action="append", metavar="FILE", help="ship a file to workers, for mrcore.data_file(NAME)"
+    )
+    job_group.add_argument("--verify", action="store_true", help="check on the data that combiners are associative")
+    job_group.add_argument("--combiner", choices=("on", "off"), default="on", help="off: shuffle all values uncombined")
+    job_group.add_argument(
+        "--like-input", action="store_true", help="write documents and reports as the corpus commands do"
+    )
     add_common(parser)
     add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore run`` and returns the exit status."""
     settle_output(arguments)
     check_streams(arguments, closed)
     if arguments.requests.is_installed:
@@ -105,10 +111,11 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         try:
             graph, options, result = run_job(job, stdout)
         except MrcoreError as error:
-            # For wider types, the calls that built the dataset are repeated, but not the user's code around them.
+            # To retry with wider column types, replay the calls that built the dataset, without rerunning the user's
+            # code.
             if (planning := call_on(_job_of, (job.made, job.name, (), False), {})) is None:
                 raise
-            arguments.single = is_single  # which the first run has derived from the output's name
+            arguments.single = is_single  # the first run changed it, based on the output's name
             graph, options, result = planning.retry(error, lambda job: run_job(_adapted(job, arguments), stdout))
     with naming_arguments():
         report(graph, options, arguments, result)
@@ -118,7 +125,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 def _corpus_sink_and_graph(
     job: LoadedJob, arguments: argparse.Namespace, stdout: int
 ) -> tuple[Place | None, StageGraph]:
-    """Returns where the documents of a chain of corpus steps go, and the stages that copy them as they are."""
+    """Returns the sink and the stage graph for ``--like-input``, which writes documents in their input format."""
     from mrcore.cli.jobs.graph_run import refuse_terminal, sink_of
     from mrcore.corpus.planning import ended
     from mrcore.corpus.sources import write_step
@@ -140,7 +147,7 @@ def _corpus_sink_and_graph(
 
 
 def _start_workers(arguments: argparse.Namespace) -> None:
-    """Starts workers if the job will surely need some, so that they load while this process loads the job."""
+    """Starts workers early if the job is sure to need them, so that they start up while this process loads the job."""
     if arguments.dry_run or arguments.executor != "local":
         return
     output = arguments.output if arguments.resume else None
@@ -152,9 +159,10 @@ def _start_workers(arguments: argparse.Namespace) -> None:
 
 
 def own_process(arguments: argparse.Namespace) -> None:
-    """Prepares this process for the job's code: its subprocesses inherit nothing of ours, and end with this process.
+    """Prepares this process to run user code that may start subprocesses.
 
-    If standard input is a terminal and not the job's input, it stays, for a debugger.
+    Subprocesses inherit neither mrcore's signal handlers nor its standard input, and end when this process exits. If
+    standard input is a terminal and not the job's input, it is left in place for a debugger.
     """
     import signal
 
@@ -165,16 +173,17 @@ def own_process(arguments: argparse.Namespace) -> None:
 
     requests: Requests = arguments.requests
     SignalsGivenBack(requests.is_handler, (signal.SIGALRM,))
-    with contextlib.suppress(OSError):  # some systems do not have this
+    with contextlib.suppress(OSError):  # some systems cannot adopt orphaned processes
         requests.at_end += [_end_workers, adopt_all()]
-        for end_something in requests.at_end[::-1]:  # after the functions that the job's own modules register
-            atexit.register(end_something)
+        for cleanup in requests.at_end[::-1]:  # these run after any atexit handlers that the job registers
+            atexit.register(cleanup)
     if not os.isatty(0) or "-" in arguments.paths:
         with reading(b"standard input"):
             standard_input.put_aside()
 
 
 def _end_workers() -> None:
+    """Shuts down the local worker pool, if its module was ever imported."""
     pool = sys.modules.get("mrcore.executors.local.pool")
     if pool is not None:
         pool.close_worker_pool()
@@ -182,7 +191,10 @@ def _end_workers() -> None:
 
 @contextlib.contextmanager
 def prints_are_notes() -> Iterator[int]:
-    """Sends what users' functions and their programs print to standard error. Yields a descriptor for the result."""
+    """Redirects standard output to standard error, so that user code and its subprocesses cannot corrupt the result.
+
+    Yields a descriptor for the original standard output.
+    """
     from mrcore.storage.filesystem.files import closing_fd
 
     with closing_fd(os.dup(1)) as stdout:
@@ -195,14 +207,16 @@ def prints_are_notes() -> Iterator[int]:
 
 
 def _job_and_name(arguments: argparse.Namespace) -> tuple[str, str]:
+    """Splits ``JOB.py[:NAME]`` into the path and the name, which is "" if omitted."""
     path, _, name = arguments.job.rpartition(":") if not os.path.exists(arguments.job) else (arguments.job, "", "")
     return (path, name) if path else (name, "")
 
 
 class LoadedJob(NamedTuple):
-    """What was loaded from a job's file. ``end`` is the sink that its function has returned, if any.
+    """A job loaded from a user's file.
 
-    ``made`` is that sink or the dataset, as the function has returned it.
+    ``made`` is the dataset or sink exactly as the job's function returned it. ``end`` is the resolved sink, if the
+    function returned one.
     """
 
     plan: Node
@@ -213,10 +227,10 @@ class LoadedJob(NamedTuple):
 
 
 def load_job(arguments: argparse.Namespace) -> LoadedJob:
-    """Returns the plan of a job in a file.
+    """Loads the job that the command line names, and returns it with the command's options applied.
 
     Raises:
-        InputError, UsageError, UserCodeError: as of :func:`make_job`.
+        InputError, UsageError, UserCodeError: see :func:`make_job`.
     """
     from mrcore.dataflow.mapreduce import MapReduce
 
@@ -225,7 +239,9 @@ def load_job(arguments: argparse.Namespace) -> LoadedJob:
 
     paths = input_paths(arguments, is_table=False)
     is_map_only = getattr(arguments, "reducers", None) == 0
-    job = make_job(arguments, is_default, lambda made, name: _job_of(made, name, paths, is_map_only), wants_class=True)
+    job = make_job(
+        arguments, is_default, lambda result, name: _job_of(result, name, paths, is_map_only), wants_class=True
+    )
     if is_map_only:
         arguments.reducers = None  # there is a part file for each split
     return _adapted(job, arguments)
@@ -242,9 +258,9 @@ def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
     if job.end is not None:
         _check_own_sink(job.name, arguments)
         return job
-    takes_any = getattr(arguments, "like_input", False) or names_server(getattr(arguments, "output", None))
-    is_corpus = isinstance(job.plan, Curate) and not takes_any
-    if (kind := element_type(job.plan)) in ("bytes", "str") and not takes_any:
+    accepts_any_type = getattr(arguments, "like_input", False) or names_server(getattr(arguments, "output", None))
+    is_corpus = isinstance(job.plan, Curate) and not accepts_any_type
+    if (kind := element_type(job.plan)) in ("bytes", "str") and not accepts_any_type:
         remedy = "add --like-input" if is_corpus else "return a dataset of pairs (key, value)"
         raise UsageError(f"{job.name} produces {kind}, but 'mrcore run' writes pairs: {remedy}")
     if is_corpus and not getattr(arguments, "to", None):
@@ -259,6 +275,7 @@ def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
 
 
 def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
+    """Rejects the options that do not apply when the job's function returns its own sink."""
     flags = {
         "-o": getattr(arguments, "output", None),
         "--to": getattr(arguments, "to", None),
@@ -272,42 +289,44 @@ def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
         raise UsageError(f"{name} returns a sink, to which {flag} does not apply: remove it, or return a dataset")
 
 
-def _job_of(made: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool) -> LoadedJob:
+def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool) -> LoadedJob:
+    """Builds a LoadedJob from a MapReduce instance, or from the dataset or sink that a job function returned."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.mapreduce import MapReduce, plan_of, resources_of
     from mrcore.dataflow.sink import Sink
     from mrcore.dataflow.unbounded.deferred import resolved
     from mrcore.plan.options import TaskResources
 
-    if is_map_only and isinstance(made, Dataset | Sink):
+    if is_map_only and isinstance(result, Dataset | Sink):
         raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove it")
-    if isinstance(made, Sink) and getattr((end := resolved(made)).stream_end or end.place(), "is_external", False):
-        return LoadedJob(end.end, name, TaskResources(), end, made)
-    if isinstance(made, MapReduce):
+    if isinstance(result, Sink) and getattr((end := resolved(result)).stream_end or end.place(), "is_external", False):
+        return LoadedJob(end.end, name, TaskResources(), end, result)
+    if isinstance(result, MapReduce):
         if names_server(*map(os.fsdecode, inputs)):
             raise UsageError(f"a MapReduce class cannot read a topic: replace {name} with a function and read_kafka()")
-        return LoadedJob(plan_of(made, inputs, is_map_only=is_map_only), type(made).__name__, resources_of(made))
-    if isinstance(made, Dataset):
-        return LoadedJob(made.plan, name, TaskResources(), made=made)
-    raise UsageError(f"{name} returned {type(made).__name__}: return a dataset that has not been run")
+        return LoadedJob(plan_of(result, inputs, is_map_only=is_map_only), type(result).__name__, resources_of(result))
+    if isinstance(result, Dataset):
+        return LoadedJob(result.plan, name, TaskResources(), made=result)
+    raise UsageError(f"{name} returned {type(result).__name__}: return a dataset that has not been run")
 
 
 def make_job(
     arguments: argparse.Namespace,
     is_default: Callable[[object], bool],
-    take: Callable[[object, str], R],
+    convert: Callable[[object, str], R],
     *,
     wants_class: bool = False,
 ) -> R:
-    """Loads the file of a job, and calls what the user names in it.
+    """Loads a job file, and calls the class or function that the user named.
 
     Args:
-        is_default: chooses among the values of the file if the user names none.
-        take: gets what was made, and its name. Its errors count as those of the file.
-        wants_class: the job may be a ``MapReduce`` class, so those of other frameworks are told how to become one.
+        is_default: selects the job among the file's definitions if the user named none.
+        convert: called with the call's result and the job's name. Its errors are attributed to the user's file.
+        wants_class: whether the job may be a ``MapReduce`` class. If so, a class from another framework is rejected
+            with advice on porting it.
 
     Returns:
-        What ``take`` returns.
+        The result of ``convert``.
 
     Raises:
         InputError: the file does not exist.
@@ -319,36 +338,43 @@ def make_job(
     path, name, module = _module_of(arguments, wants_class=wants_class)
     if wants_class:
         _check_base(module, name, path, is_default)
-    found = _find(module, name, path, is_default)
-    is_job = not name or name in _names(module) or (isinstance(found, type) and is_default(found))
+    definition = _find(module, name, path, is_default)
+    is_job = not name or name in _names(module) or (isinstance(definition, type) and is_default(definition))
     if getattr(arguments, "is_distrusted", False) and not is_job:
         raise UsageError(f"{name} is not a job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
-    name = getattr(found, "__name__", name)
+    name = getattr(definition, "__name__", name)
     with UserCode(lambda: f"while {name} of {shown(path)} was made"):
         try:
-            is_class = isinstance(found, type)
-            made = found(*arguments.job_arguments) if is_class else found([*arguments.paths], *arguments.job_arguments)
+            is_class = isinstance(definition, type)
+            result = (
+                definition(*arguments.job_arguments)
+                if is_class
+                else definition([*arguments.paths], *arguments.job_arguments)
+            )
         except TypeError as error:
             if error.__traceback__ is not None and error.__traceback__.tb_next is None:  # the call itself failed
-                raise UsageError(f"{name} does not take these arguments: {error}: check what follows --") from error
+                raise UsageError(
+                    f"{name} does not take these arguments: {error}: check the arguments after --"
+                ) from error
             raise
-        return take(made, name)
+        return convert(result, name)
 
 
 def load_definition(arguments: argparse.Namespace, is_default: Callable[[object], bool]) -> Callable[..., Any]:
-    """Does what :func:`make_job` does, but returns the class or function without calling it."""
+    """Loads a job file, and returns the class or function that the user named, without calling it."""
     path, name, module = _module_of(arguments)
     return _find(module, name, path, is_default)
 
 
 def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> tuple[str, str, ModuleType]:
-    """Returns the path of the user's file, the name behind it, and the module."""
+    """Imports the file in ``JOB.py[:NAME]``. Returns its path, the NAME (or "") and the module."""
     from mrcore.engine.python.user_code import UserCode
     from mrcore.storage.inputs import standard_input
     from mrcore.storage.inputs.source_file import is_stream, read_source
 
     path, name = _job_and_name(arguments)
-    if standard_input.is_named(os.fsencode(path)):  # a here-document, which own_process() has put aside
+    # A here-document; own_process() moved standard input to another descriptor.
+    if standard_input.is_named(os.fsencode(path)):
         path = f"/dev/fd/{standard_input.descriptor()}"
     if not os.path.exists(path) or os.path.isdir(path):
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
@@ -360,31 +386,37 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
 
             remedy += f", or {streaming_remedy(path)}"
         raise UsageError(f"not a Python file: {shown(path)}: {remedy}")
-    source = read_source(os.fsencode(path))  # here, and never again
+    source = read_source(os.fsencode(path))  # read only once, because it may be a pipe
     may_be_foreign = wants_class and re.search(rb"(?m)^class\b[^:]*\bMapReduce\b[^:]*\):", source) is None
-    if may_be_foreign and not name and b"class " not in source:  # it has no job, and might wait for a terminal
+    # It has no job, and importing it might block on terminal input.
+    if may_be_foreign and not name and b"class " not in source:
         _refuse_foreign(source, path)
     try:
         with UserCode(lambda: f"while {shown(path)} was loaded"):
             return path, name, _load(path, source, arguments.job_arguments, has_name=has_name)
     except UserCodeError as error:
-        if may_be_foreign and isinstance(error.__cause__, ImportError | SyntaxError):  # as of mrjob, or of Python 2
+        # Typical of mrjob or Python 2 code.
+        if may_be_foreign and isinstance(error.__cause__, ImportError | SyntaxError):
             _refuse_foreign(source, path)
         raise
 
 
 def _refuse_foreign(source: bytes, path: str) -> None:
+    """Raises an error with porting advice if the source is a job for another framework, such as mrjob."""
     from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_source
 
     refuse_foreign_source(source.decode(errors="replace"), path)
 
 
 def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> None:
-    """Refuses a class with another base than ``MapReduce``: the named one, or any if the file has no job of ours."""
+    """Rejects job classes that derive from another framework's base class instead of ``MapReduce``.
+
+    Checks the class ``name`` or, without a name, every class of a file that has no mrcore job.
+    """
     classes: list[Any]
     if name:
-        named = getattr(module, name, None)
-        classes = [named] if isinstance(named, type) and not is_default(named) else []
+        definition = getattr(module, name, None)
+        classes = [definition] if isinstance(definition, type) and not is_default(definition) else []
     elif _defaults(module, is_default):
         return
     else:
@@ -394,36 +426,44 @@ def _check_base(module: ModuleType, name: str, path: str, is_default: Callable[[
     from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_class
     from mrcore.engine.udf.job_file import job_file_of
 
-    for kind in classes:
-        refuse_foreign_class(kind)
+    for job_class in classes:
+        refuse_foreign_class(job_class)
     if not name:
         _refuse_foreign(job_file_of(module).source, path)
 
 
 def _load(path: str, source: bytes, arguments: list[str], *, has_name: bool) -> ModuleType:
-    """Returns the module of the job's file, which may be a pipe without a name."""
+    """Executes a job file's source and returns the module. ``has_name`` is False if the file is an anonymous pipe."""
     from mrcore.engine.udf.beside import shadowing
     from mrcore.engine.udf.job_file import JobFile, load_job_file, module_name
     from mrcore.engine.udf.module_files import module_finder
 
-    full = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
+    full_path = os.path.abspath(path)  # tracebacks recognise users' files by the full path, wherever the job runs
     module_finder()
-    folder = os.path.dirname(os.path.realpath(full)) if has_name else os.getcwd()  # as Python does for a linked script
-    names = shadowing(folder, sys.path)
-    sys.path.append(folder)  # at the end, so that libraries and mrcore find their own modules first
-    return load_job_file(JobFile(module_name(full), full, source, (path, *arguments), folder, names), note=True)
+    # Resolve symlinks, as Python does for scripts.
+    directory = os.path.dirname(os.path.realpath(full_path)) if has_name else os.getcwd()
+    shadowing_names = shadowing(directory, sys.path)
+    sys.path.append(directory)  # at the end, so that libraries and mrcore find their own modules first
+    return load_job_file(
+        JobFile(module_name(full_path), full_path, source, (path, *arguments), directory, shadowing_names), note=True
+    )
 
 
 def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object], bool]) -> Callable[..., Any]:
+    """Returns the class or function ``name`` of a job module or, without a name, its only default job.
+
+    Raises:
+        UsageError: there is no such definition, or there is not exactly one default job.
+    """
     if name:
-        found = getattr(module, name, None)
-        if not callable(found):
-            there = _names(module) + [job.__name__ for job in _defaults(module, is_default)]
-            there = list(dict.fromkeys(there))
-            known = f"it has {', '.join(there)}" if there else "it has no class or function of its own"
-            raise UsageError(f"no class or function {name!r}: {shown(path)}: {known}{did_you_mean(name, there)}")
-        named: Callable[..., Any] = found
-        return named
+        attribute = getattr(module, name, None)
+        if not callable(attribute):
+            candidates = _names(module) + [job.__name__ for job in _defaults(module, is_default)]
+            candidates = list(dict.fromkeys(candidates))
+            hint = f"it has {', '.join(candidates)}" if candidates else "it has no class or function of its own"
+            raise UsageError(f"no class or function {name!r}: {shown(path)}: {hint}{did_you_mean(name, candidates)}")
+        definition: Callable[..., Any] = attribute
+        return definition
     jobs = _defaults(module, is_default)
     if len(jobs) == 1:
         return jobs[0]
@@ -433,18 +473,19 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
         raise UsageError(f"no job: {file} has no class or function: write one, as 'mrcore help run' says")
     if len(names) == 1:
         raise UsageError(f"no default job: {file} has only {names[0]}: write {file}:{names[0]} to run that")
-    # The function that builds a dataset tends to follow those that it uses.
+    # The function that builds the dataset is usually defined after its helpers.
     example = f"{file}:{names[0 if jobs else -1]}"
     raise UsageError(f"ambiguous job: {file} has {', '.join(names)}: write {file}:NAME, such as {example}")
 
 
 def _defaults(module: ModuleType, is_default: Callable[[object], bool]) -> list[Callable[..., Any]]:
+    """Returns the values that satisfy ``is_default`` and are defined in the module rather than imported."""
     values: list[Any] = [value for value in vars(module).values() if is_default(value)]
     return [value for value in values if value.__module__ == module.__name__]
 
 
 def _names(module: ModuleType) -> list[str]:
-    """Returns the names that a job may have: MapReduce classes and functions that the file itself defines."""
+    """Returns the names of the public functions and MapReduce classes that the module itself defines."""
     from types import FunctionType
 
     from mrcore.dataflow.mapreduce import MapReduce

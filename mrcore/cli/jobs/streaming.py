@@ -1,4 +1,4 @@
-"""``mrcore streaming``: runs a job of Hadoop Streaming, with Hadoop's command line."""
+"""``mrcore streaming``: runs a Hadoop Streaming job, and accepts Hadoop's command-line syntax."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ mrcore streaming -D mapreduce.job.reduces=8 -files map.py,stop.txt \\
     -input books/ -output counts -mapper 'python3 map.py' -reducer aggregate
 """
 _NOTES = """\
-Put 'mrcore streaming' in the place of 'hadoop jar hadoop-streaming.jar' or 'mapred streaming'. Programs read lines from
+Use 'mrcore streaming' instead of 'hadoop jar hadoop-streaming.jar' or 'mapred streaming'. Programs read lines from
 standard input and write 'key TAB value' lines. A reducer gets its lines sorted by key, and a key's values in input
 order. Partitions, order, counters and variables such as map_input_file are Hadoop's.
 
 A COMMAND runs without a shell: it is split at spaces and quotes, and | is an ordinary character. For a pipeline, write
-"sh -c 'a | b'". It runs in a directory of its own, with the shipped files and those that its words name.
+"sh -c 'a | b'". It runs in a directory of its own, with the shipped files and any files named in the command.
 
 The memory budget covers mrcore's processes, not the programs. An attempt fails if its program exits with a status other
 than 0, is silent for mapreduce.task.timeout (10 minutes), floods standard error, or leaves processes behind.
 """
 _SEVERAL = ("-input", "-file", "-cacheFile", "-cacheArchive")  # take all words up to the next option
-_PROPERTIES = {  # options that set a property, and win over -D
+_PROPERTIES = {  # options that set a property and override -D
     "-numReduceTasks": ("N", "part files (default: 1); 0: map tasks write them, unsorted"),
     "-partitioner": ("NAME", "HashPartitioner (default) or KeyFieldBasedPartitioner"),
     "-inputformat": (
@@ -40,6 +40,7 @@ _PROPERTIES = {  # options that set a property, and win over -D
     ),
     "-outputformat": ("NAME", "only TextOutputFormat"),
 }
+# Unsupported Hadoop options, each with the explanation for the error message.
 _REFUSED = {
     "-io": "programs read and write lines of text",
     "-inputreader": "records are lines, or end in -D textinputformat.record.delimiter=TEXT",
@@ -51,12 +52,13 @@ _REFUSED = {
     "-background": "end the command line with &, or use --detach on a cluster",
     **dict.fromkeys(("-mapdebug", "-reducedebug"), "the error has the last lines of the program's log"),
 }
+# Unsupported options that are ignored when they have these values.
 _HARMLESS = (("-fs", "local"), ("-fs", "file:///"), ("-jt", "local"), ("-io", "text"))
 _SECRET = re.compile(r"(?i)secret|passw|token|credential|(?:access|account|api|private)[._-]?key")
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore streaming``."""
     parser = add_command(
         verbs,
         "streaming -input PATH -output DIR -mapper COMMAND [options]",
@@ -78,7 +80,7 @@ def add_parser(verbs: Commands) -> None:
         help="files, directories, quoted patterns or URLs, separated by commas; may be repeated",
     )
     add("-o", "-output", dest="output", metavar="PATH", help="directory or URL for the part files")
-    add("-mapper", metavar="CMD", help="the program that makes pairs of the input's lines")
+    add("-mapper", metavar="CMD", help="program that turns input lines into key-value pairs")
     add("-reducer", metavar="CMD", help="a program, aggregate, or NONE for no sort (default: write the sorted pairs)")
     add("-combiner", metavar="CMD", help="a reducer for the output of each map task")
     add("-files", action="append", default=[], metavar="PATH", help="ship files, directories or URLs: a.py,b#name")
@@ -115,47 +117,47 @@ def add_parser(verbs: Commands) -> None:
         help="read properties from Hadoop's XML; -D overrides them",
     )
     add("-cmdenv", action="append", default=[], metavar="NAME=VALUE", help="set a variable for the programs")
-    add("--env", action="append", metavar="NAME", help="pass on a variable of this process, such as a secret")
+    add("--env", action="append", metavar="NAME", help="pass on an environment variable, such as a secret")
     add("-jobconf", action="append", default=[], metavar="NAME=VALUE", help="the same as -D")
     add_compression(parser.group("input"))
     add_execution(parser, may_skip=False)
 
 
 def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
-    """Returns the arguments of the words after ``streaming``. Hadoop's options may have one dash or two."""
+    """Parses the words after ``mrcore streaming``. Hadoop's options may have one dash or two."""
     actions = parser._option_string_actions
-    spelled: list[str] = []  # for argparse, each value joined to its option
-    given: list[str] = []
-    left = list(reversed(words))
-    while left:
-        word = left.pop()
+    normalized: list[str] = []  # the words for argparse, in the form FLAG=VALUE
+    seen_flags: list[str] = []
+    remaining = list(reversed(words))
+    while remaining:
+        word = remaining.pop()
         flag, equals, value = ("-D", "=", word[2:]) if word.startswith("-D") and word != "-D" else word.partition("=")
         flag = {"-verbose": "--verbose", "-help": "--help", "-info": "--help-all"}.get(flag, flag)
         if flag not in actions and flag[1:] in (*actions, *_REFUSED):
             flag = flag[1:]
-        if left and (flag, left[-1]) in _HARMLESS:
-            left.pop()
+        if remaining and (flag, remaining[-1]) in _HARMLESS:
+            remaining.pop()
         elif flag in _REFUSED:
             parser.error(f"{flag} is not supported: {_REFUSED[flag]}")
         elif re.fullmatch(r"-j\d+", word):
-            spelled.append(word)
+            normalized.append(word)
         elif flag not in actions:
             _refuse_word(parser, flag)
         elif actions[flag].nargs == 0:
-            spelled.append(flag + equals + value)
+            normalized.append(flag + equals + value)
         else:
-            if not equals and not left:
+            if not equals and not remaining:
                 parser.error(f"{flag} needs a value")
-            if flag in ("-output", "-mapper", "-reducer", "-combiner") and flag in given:
+            if flag in ("-output", "-mapper", "-reducer", "-combiner") and flag in seen_flags:
                 parser.error(f"{flag} is given twice: remove one")
-            given.append(flag)
-            spelled.append(f"{flag}={value if equals else left.pop()}")
-            while flag in _SEVERAL and left and not left[-1].startswith("-"):
-                spelled.append(f"{flag}={left.pop()}")
-    arguments = parser.parse_args(spelled)
+            seen_flags.append(flag)
+            normalized.append(f"{flag}={value if equals else remaining.pop()}")
+            while flag in _SEVERAL and remaining and not remaining[-1].startswith("-"):
+                normalized.append(f"{flag}={remaining.pop()}")
+    arguments = parser.parse_args(normalized)
     for flag, is_missing in (("-input PATH", not arguments.inputs), ("-output DIR", not arguments.output)):
         if is_missing:
-            parser.error(f"add {flag}")
+            parser.error(f"a required option is missing: add {flag}")
     from mrcore.stages.hadoop.syntax import input_paths_of, path_of
 
     arguments.paths = [path for text in arguments.inputs for path in input_paths_of(text)]
@@ -164,6 +166,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
 
 
 def _refuse_word(parser: Parser, word: str) -> None:
+    """Raises UsageError for an unknown option or a stray argument, with a hint at the likely cause."""
     if word.endswith(".jar"):
         parser.error(f"unexpected argument: {shown(word)}: remove it, because streaming jobs need no jar here")
     if not word.startswith("-"):
@@ -184,7 +187,7 @@ def without_values(command: Sequence[str]) -> tuple[str, ...]:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore streaming`` and returns the exit status."""
     from mrcore.cli.jobs.streaming_run import run_streaming
 
     arguments.command = without_values(arguments.command)

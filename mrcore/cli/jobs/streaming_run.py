@@ -1,4 +1,4 @@
-"""Runs ``mrcore streaming``: makes a job of the arguments, and prints its counters as Hadoop does."""
+"""Runs ``mrcore streaming``: builds a job from the arguments, and prints its counters as Hadoop does."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _RECORDS = (  # in the order in which Hadoop prints them
 
 
 def run_streaming(arguments: argparse.Namespace) -> None:
-    """Does what the arguments say."""
+    """Builds and runs a Hadoop Streaming job, then prints its counters."""
     if arguments.json or arguments.dry_run:
         check_open()
     properties = _properties_of(arguments)
@@ -50,18 +50,21 @@ def run_streaming(arguments: argparse.Namespace) -> None:
     compression = configuration.compression_of(properties)
     options = _options_of(arguments, properties)
     variables = _variables_of(arguments, properties)
-    maps = properties.number("mapreduce.job.maps", 1)
-    split_bytes_least = properties.number("mapreduce.input.fileinputformat.split.minsize", 1)
+    map_count = properties.number("mapreduce.job.maps", 1)
+    min_split_bytes = properties.number("mapreduce.input.fileinputformat.split.minsize", 1)
     name = properties.text("mapreduce.job.name")
     if ignored := properties.ignored():
-        note(f"properties that have no effect here, beside being variables of the programs: {', '.join(ignored)}")
+        note(
+            "these properties have no effect here, other than being passed to the programs as variables: "
+            f"{', '.join(ignored)}"
+        )
     if properties.empty:
         note(f"properties without a value are ignored, as in Hadoop: {', '.join(properties.empty)}")
     with contextlib.ExitStack() as copies:
         job, files = _with_files(job, arguments, ShippedFiles(copies))
         if variables or files:
             options = options._replace(attachments=Attachments(variables, files))
-        stage = StreamingStage(job, maps, split_bytes_least, _digest_of(job, variables), name)
+        stage = StreamingStage(job, map_count, min_split_bytes, _digest_of(job, variables), name)
         paths = input_paths(arguments, is_table=False)
         graph = graph_of(stage, paths, raw=arguments.compression == "none", compression=compression)
         if dataset_of(os.fsencode(arguments.output)) is None:  # whatever its name looks like, it is a directory
@@ -77,24 +80,26 @@ def run_streaming(arguments: argparse.Namespace) -> None:
 
 
 def _properties_of(arguments: argparse.Namespace) -> Properties:
+    """Returns the job's Hadoop properties: from ``-conf``, overridden by ``-D``, ``-jobconf`` and specific options."""
     timeout_ms = round(1000 * arguments.task_timeout) if 0 <= arguments.task_timeout < 1e9 else arguments.task_timeout
-    of_options = {
+    option_values = {
         configuration.REDUCERS: arguments.numReduceTasks,
         configuration.PARTITIONER: arguments.partitioner,
         configuration.INPUT_FORMAT: arguments.inputformat,
         configuration.OUTPUT_FORMAT: arguments.outputformat,
         configuration.TIMEOUT: max(1, timeout_ms) if timeout_ms > 0 else None,
     }
-    given = [f"{name}={value}" for name, value in of_options.items() if value is not None]
+    from_options = [f"{name}={value}" for name, value in option_values.items() if value is not None]
     from_files = []
     if arguments.conf:
         from mrcore.stages.hadoop.conf_files import assignments_in
 
         from_files = assignments_in(arguments.conf)
-    return Properties([*from_files, *arguments.properties, *arguments.jobconf, *given])
+    return Properties([*from_files, *arguments.properties, *arguments.jobconf, *from_options])
 
 
 def _options_of(arguments: argparse.Namespace, properties: Properties) -> Options:
+    """Returns the execution options, with Hadoop's retry and speculation properties applied."""
     options = options_of(arguments)
     retries = options.retries
     names = [name for phase in _PHASES if (name := f"mapreduce.{phase}.maxattempts") in properties.values]
@@ -103,24 +108,26 @@ def _options_of(arguments: argparse.Namespace, properties: Properties) -> Option
     retries = retries._replace(
         attempts_max=max(attempts, default=retries.attempts_max),
         speculate=retries.speculate and all(speculates),
-        timeout_s=min(0, retries.timeout_s),  # tasks watch their programs themselves; a negative one is still refused
+        # Tasks time out their programs themselves. A negative timeout is kept, so that it is still rejected.
+        timeout_s=min(0, retries.timeout_s),
     )
-    # Only a worker can adopt and end all that a program leaves behind, also if this process is killed.
+    # Use at least one worker: only a worker can adopt and kill a program's leftover processes, even if this process is
+    # killed.
     return options._replace(retries=retries, workers=1 if options.workers == 0 else options.workers)
 
 
 def _variables_of(arguments: argparse.Namespace, properties: Properties) -> dict[str, str]:
-    """Returns the variables of the workers; none if the user has given no property and no variable."""
-    given = variables_of(arguments.env)
+    """Returns the workers' environment variables, or {} if the user has set no property and no variable."""
+    user_variables = variables_of(arguments.env)
     for assignment in arguments.cmdenv:
         name, equals, value = assignment.partition("=")
         if not equals or not name:
             raise UsageError(f"-cmdenv needs a name and a value: {shown(name)}: write -cmdenv NAME=VALUE")
-        given[name] = value
-    by_phase = {phase: configuration.variables_of_phase(properties, phase) | given for phase in _PHASES}
+        user_variables[name] = value
+    by_phase = {phase: configuration.variables_of_phase(properties, phase) | user_variables for phase in _PHASES}
     # Without variables, workers are forked, which is faster. Tasks know the number of reducers anyway.
     values = {name: value for name, value in properties.values.items() if name != configuration.REDUCERS}
-    if not values and not given:
+    if not values and not user_variables:
         return {}
     return variables_of({VARIABLES: json.dumps([values, by_phase])})
 
@@ -128,7 +135,7 @@ def _variables_of(arguments: argparse.Namespace, properties: Properties) -> dict
 def _with_files(
     job: StreamingJob, arguments: argparse.Namespace, shipped: ShippedFiles
 ) -> tuple[StreamingJob, dict[str, str]]:
-    """Returns the job with its working directory, and the paths of its data files by name."""
+    """Collects the files to ship. Returns the job updated to use them, and their paths by data file name."""
     for path in arguments.file:
         shipped.add(path, may_rename=False)
     for path in listed_paths(arguments.files):
@@ -146,16 +153,19 @@ def _with_files(
 
 
 def _digest_of(job: StreamingJob, variables: Mapping[str, str]) -> str:
-    """Covers what a resumed job would otherwise not know to have changed. Shipped files have their own checksums."""
-    words = [
+    """Returns a digest of the variables, and of the size and mtime of files that commands name by absolute path.
+
+    A resumed job uses it to detect changes. Shipped files have their own checksums.
+    """
+    paths = [
         word for word in (*job.mapper, *job.combiner, *job.reducer) if os.path.isabs(word) and os.path.isfile(word)
     ]
-    states = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, words)]
-    return hashlib.sha256(json.dumps([variables, states]).encode()).hexdigest()
+    versions = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, paths)]
+    return hashlib.sha256(json.dumps([variables, versions]).encode()).hexdigest()
 
 
 def show_counters(counters: Mapping[str, int]) -> str:
-    """Returns Hadoop's counters of records and those of the programs, whose names are ``GROUP,NAME``."""
+    """Formats the record counters and the programs' counters as Hadoop does. Their keys are ``GROUP,NAME``."""
     groups = {FRAMEWORK: {name: counters[key] for name in _RECORDS if (key := f"{FRAMEWORK},{name}") in counters}}
     for key, value in sorted(counters.items()):
         group, comma, name = key.partition(",")

@@ -1,4 +1,4 @@
-"""``mrcore trace``: writes a job's time line, its spans or its log, from its record."""
+"""``mrcore trace``: exports a job's timeline, spans or log from its record."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ formats:
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore trace``."""
     examples = "mrcore trace last -o trace.json\nmrcore trace last --format log"
     parser = add_command(verbs, "trace [options] JOB", "export a job's timeline, spans or log", examples, _FORMATS)
     parser.set_defaults(run=run)
     parser.add_argument("job", metavar="JOB", help="a job ID from 'mrcore jobs list', a prefix of one, or 'last'")
-    parser.add_argument("--format", choices=FORMATS, help="see below (default: chrome)")
+    parser.add_argument("--format", choices=FORMATS, help="output format; see below (default: chrome)")
     parser.add_argument("-o", "--output", metavar="PATH", help="output file or URL (default: standard output)")
     parser.add_argument("--otlp", metavar="FILE", help="short for --format otlp -o FILE")
     parser.add_argument("--overwrite", action="store_true", help="replace an existing file")
@@ -40,7 +40,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Writes the trace."""
+    """Writes a job's trace to standard output, a file or a URL, and returns the exit status."""
     from mrcore.base.urls import is_url
     from mrcore.storage.job_history.history_reader import find_job
     from mrcore.telemetry.trace_files import trace_file
@@ -70,6 +70,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _check_target(path: bytes, *, overwrite: bool) -> None:
+    """Raises an error unless ``path`` is new, or is a regular file that may be overwritten."""
     from mrcore.storage.outputs.output_guard import check_output
 
     if not path:
@@ -84,6 +85,7 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
 
 
 def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
+    """Uploads a trace to an object store, compressed if the URL's suffix implies it."""
     from mrcore.formats.codecs.compression import compressed
     from mrcore.runtime.sinks.names import compression_of, single_sink
     from mrcore.runtime.sinks.spelling import COMMAND
@@ -98,6 +100,7 @@ def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:
 
 
 def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
+    """Writes a trace file atomically, compressed if the name's suffix implies it."""
     from mrcore.formats.codecs.compression import compressed
     from mrcore.runtime.sinks.names import compression_of
     from mrcore.storage.filesystem.files import publish
@@ -105,9 +108,9 @@ def _write_file(path: bytes, pieces: Iterable[bytes]) -> None:
 
     pieces = compressed(pieces, compression_of(path))
     path = os.path.realpath(path)  # links to files are followed
-    folder, name = os.path.split(path)
-    hidden = os.path.join(folder, b".%s.%d.mrcore" % (name[:200], os.getpid()))
-    with PartWriter(hidden, sync=False) as part:
+    directory, name = os.path.split(path)
+    temporary_path = os.path.join(directory, b".%s.%d.mrcore" % (name[:200], os.getpid()))
+    with PartWriter(temporary_path, sync=False) as part:
         for piece in pieces:
             part.write(piece)
-    publish(hidden, path)
+    publish(temporary_path, path)

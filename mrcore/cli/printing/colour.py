@@ -17,5 +17,5 @@ def is_wanted() -> bool:
 
 
 def painted(text: str, colour: int | None) -> str:
-    """Returns the text in a colour, if colour is wanted; otherwise the text as it is."""
+    """Returns ``text`` wrapped in ANSI colour codes if colour is enabled, and otherwise unchanged."""
     return f"\x1b[{colour}m{text}\x1b[0m" if colour is not None and is_wanted() else text

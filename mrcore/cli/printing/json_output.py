@@ -1,9 +1,9 @@
 """Prints JSON that strict readers accept, for ``--json``, and keeps bytes that are not UTF-8 distinct from all text.
 
-JSON can hold only text, but words and paths are bytes. Bytes that are valid UTF-8 become a string. Others become the
-object ``{"base64": "..."}``, which no word can be. ``outputs`` are always strings, because they are for display. If a
-path in them is not UTF-8, its invalid bytes are shown as ``\\xff``, and ``outputs_base64`` has the exact paths in the
-same order.
+JSON can hold only text, but words and paths are bytes. Valid UTF-8 becomes a string. Other bytes become the object
+``{"base64": "..."}``, which cannot be confused with any word. ``outputs`` are always strings, because they are for
+display. If one of these paths is not UTF-8, its invalid bytes are shown as ``\\xff``, and ``outputs_base64`` has the
+exact paths in the same order.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def write_json(content: object) -> None:
 
 
 def json_of_bytes(text: bytes) -> str | dict[str, str]:
-    """Returns a string if the bytes are UTF-8, else an object that holds them."""
+    """Returns a string if the bytes are valid UTF-8, and otherwise ``{"base64": ...}``."""
     try:
         return text.decode()
     except UnicodeDecodeError:
@@ -47,6 +47,7 @@ def json_of_paths(paths: Sequence[str]) -> dict[str, list[str]]:
 
 
 def _strict(content: object) -> object:
+    """Returns ``content`` with all nested bytes and lone surrogates converted to valid JSON values."""
     if isinstance(content, bytes):
         return json_of_bytes(content)
     if isinstance(content, str):

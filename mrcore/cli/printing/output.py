@@ -1,7 +1,7 @@
 """Prints results on standard output and notes on standard error.
 
-If a result cannot be written, that is an error, unless its reader has left, as ``head`` does. A note that cannot be
-written is lost.
+Failing to write a result is an error, unless the reader closed the pipe, as ``head`` does. A note that cannot be
+written is dropped.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 
 def write_out(*lines: str, is_raw: bool = False) -> None:
-    """Prints lines, after everything that was printed before. Unless ``is_raw``, a terminal gets no control codes.
+    """Prints lines to standard output and flushes it. On a terminal, escapes control codes unless ``is_raw``.
 
     Raises:
-        BrokenPipeError: nobody reads the output.
-        OutputExistsError, DiskFullError: standard output is closed, or cannot take more.
+        BrokenPipeError: the reader has closed the pipe.
+        OutputExistsError, DiskFullError: standard output is closed or full.
     """
     check_open()
     escapes = not is_raw and needs_escapes(1)
@@ -34,7 +34,7 @@ def write_out(*lines: str, is_raw: bool = False) -> None:
 
 
 def _print(line: str) -> None:
-    """Escapes characters that the encoding of the locale lacks, as Python does on standard error."""
+    """Prints a line, escaping characters that the locale's encoding lacks, as Python does on standard error."""
     try:
         print(line)
     except UnicodeEncodeError:
@@ -42,7 +42,10 @@ def _print(line: str) -> None:
 
 
 def write_pieces(pieces: Iterable[bytes], *, is_raw: bool = False) -> None:
-    """Prints bytes as they are, in any locale. Terminals, ``is_raw`` and errors are as for :func:`write_out`."""
+    """Writes bytes to standard output, regardless of the locale.
+
+    On a terminal, escapes control codes unless ``is_raw``. Raises the same errors as :func:`write_out`.
+    """
     write_out()
     if not is_raw and needs_escapes(1):
         pieces = escape_pieces(pieces)
@@ -55,6 +58,7 @@ def write_pieces(pieces: Iterable[bytes], *, is_raw: bool = False) -> None:
 
 
 def _unwritten(error: OSError) -> Exception:
+    """Discards further standard output after a failed write, and returns the exception to raise."""
     discard_output(1)
     if isinstance(error, BrokenPipeError):
         return BrokenPipeError(*error.args)
@@ -64,7 +68,7 @@ def _unwritten(error: OSError) -> Exception:
 
 
 def write_note(text: str) -> None:
-    """Prints to standard error, if that is possible."""
+    """Prints a line to standard error, ignoring write errors."""
     try:
         print(escape_controls(text) if needs_escapes(2) else text, file=sys.stderr, flush=True)
     except OSError:

@@ -1,4 +1,4 @@
-"""Writes stamps as people read times: in logs, and in whatever is to be found there."""
+"""Formats hybrid logical clock timestamps for logs and traces."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import time
 
 
 def stamp_text(stamp: int) -> str:
-    """Returns a hybrid stamp as a time in UTC, such as ``2026-03-02 10:00:01.12300002Z``. Texts sort as stamps do.
+    """Formats a hybrid clock timestamp as UTC, such as ``2026-03-02 10:00:01.12300002Z``.
 
-    Three digits have the milliseconds. The other five count the events of that millisecond.
+    The first three fractional digits are milliseconds, and the other five are the event counter within that
+    millisecond. The strings sort in timestamp order.
     """
     from mrcore.cluster.clocks.hybrid import COUNTER_BITS, time_of
 

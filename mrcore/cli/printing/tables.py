@@ -13,11 +13,13 @@ def table(head: Sequence[str], rows: Sequence[Sequence[str]]) -> list[str]:
     """Returns lines with aligned columns. Columns of numbers are aligned to the right."""
     columns = list(zip(head, *rows, strict=True))
     widths = [max(map(len, column)) for column in columns]
-    right = [all(cell.replace(",", "").replace(".", "").isdecimal() for cell in column[1:]) for column in columns]
+    numeric_columns = [
+        all(cell.replace(",", "").replace(".", "").isdecimal() for cell in column[1:]) for column in columns
+    ]
     return [
         "  ".join(
-            cell.rjust(width) if number else cell.ljust(width)
-            for cell, width, number in zip(row, widths, right, strict=True)
+            cell.rjust(width) if is_numeric else cell.ljust(width)
+            for cell, width, is_numeric in zip(row, widths, numeric_columns, strict=True)
         ).rstrip()
         for row in (head, *rows)
     ]
@@ -32,6 +34,6 @@ def clock(seconds: float) -> str:
 
 
 def progress_text(tasks: dict[str, tuple[int, int]]) -> str:
-    """Returns how much of each phase is done."""
+    """Formats the (done, total) task counts of each phase as text such as ``map 100 %, reduce 40 %``."""
     shares = ((name, 100 * done // total if total else 100) for name, (done, total) in tasks.items())
     return ", ".join(f"{shown(name)} {share} %" for name, share in shares)

@@ -54,7 +54,7 @@ _NO_NUMBERS = ("string", "bool", "date", "timestamp", "binary")
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore aggregate``."""
     parser = add_verb(
         verbs,
         "aggregate --agg AGGREGATE [options] [PATH ...]",
@@ -65,20 +65,24 @@ def add_parser(verbs: Commands) -> None:
         "Without --by, all rows form one group. Aggregates of a column ignore nulls.",
     )
     parser.set_defaults(run=run)
-    what = parser.common
-    what.add_argument("--by", action="append", default=[], metavar="COLUMN", help="columns to group by, such as a,b")
-    what.add_argument(
-        "--agg", action="append", default=[], metavar="AGGREGATE", help="such as count,sum:amount; repeatable"
+    common = parser.common
+    common.add_argument("--by", action="append", default=[], metavar="COLUMN", help="columns to group by, such as a,b")
+    common.add_argument(
+        "--agg",
+        action="append",
+        default=[],
+        metavar="AGGREGATE",
+        help="aggregates, such as count,sum:amount; repeatable",
     )
-    add_where(what)
-    what.add_argument(
+    add_where(common)
+    common.add_argument(
         "--sort",
         action="append",
         default=[],
         metavar="COLUMN[:desc]",
         help="sort by these result columns, such as count:desc,country",
     )
-    what.add_argument(
+    common.add_argument(
         "--top",
         type=int,
         metavar="K",
@@ -91,7 +95,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore aggregate`` and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native
     from mrcore.dataflow.dataset import Dataset
     from mrcore.plan.properties import fields_of
@@ -100,30 +104,33 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("aggregate requires --agg: write --agg count,sum:COLUMN")
     if arguments.top is not None and arguments.top < 1:
         raise UsageError(f"invalid --top {arguments.top}: write 1 or more")
-    found = [_result_of(one.strip()) for given in arguments.agg for one in given.split(",")]
-    results = dict(found)
-    if len(results) < len(found):
-        names = [name for name, _ in found]
-        twice = next(name for name in names if names.count(name) > 1)
-        raise UsageError(f"duplicate result name {twice!r}: rename one, as in NAME=sum:COLUMN")
+    named_aggregates = [_result_of(term.strip()) for option in arguments.agg for term in option.split(",")]
+    results = dict(named_aggregates)
+    if len(results) < len(named_aggregates):
+        names = [name for name, _ in named_aggregates]
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"duplicate result name {duplicate!r}: rename one, as in NAME=sum:COLUMN")
     rows = Dataset[object](rows_of(arguments, arguments.where))
-    by = split_names(arguments.by, field_names(rows))
-    if twice := next((name for name in by if by.count(name) > 1), ""):
-        raise UsageError(f"--by has the column {twice!r} twice: name it once")
+    group_columns = split_names(arguments.by, field_names(rows))
+    if duplicate := next((name for name in group_columns if group_columns.count(name) > 1), ""):
+        raise UsageError(f"--by has the column {duplicate!r} twice: name it once")
     rows = filtered(rows, arguments.where)
     try:
-        groups = rows.group_by(*by).agg(**results) if by else rows.agg(**results)
+        groups = rows.group_by(*group_columns).agg(**results) if group_columns else rows.agg(**results)
     except UsageError:
-        for column in by:
+        # Raise an error that names the command-line option instead, if possible.
+        for column in group_columns:
             check_column("--by", column, field_names(rows), rows)
         if names := field_names(rows):
             for column in _columns_of(results):
                 check_column("--agg", column, names, rows)
         _check_numbers(rows.plan, results)
         raise
-    if order := _order_of(arguments, by, list(results)):
-        lists = [one.name for one in fields_of(groups.plan) or () if one.type == "json" and one.name in results]
-        if name := next((name for name in order if name in lists), ""):
+    if order := _order_of(arguments, group_columns, list(results)):
+        list_columns = [
+            field.name for field in fields_of(groups.plan) or () if field.type == "json" and field.name in results
+        ]
+        if name := next((name for name in order if name in list_columns), ""):
             raise UsageError(f"cannot sort by {name!r}, which is a list: name another column with --sort")
         groups = groups.sort_by(*order, descending=list(order.values()))
         arguments.reducers = 1 if arguments.reducers is None else arguments.reducers  # each file is sorted on its own
@@ -133,37 +140,40 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _order_of(arguments: argparse.Namespace, by: list[str], results: list[str]) -> dict[str, bool]:
-    """Returns the sort key of the result: whether each column descends."""
+    """Returns the result's sort columns in order, each mapped to whether it is descending.
+
+    With ``--top`` and no ``--sort``, sorts by the first aggregate, descending.
+    """
     columns = [*by, *results]
     order = dict[str, bool]()
     has_top = arguments.top is not None
     for text in split_names(arguments.sort, columns) or results[:has_top]:
         name, direction = name_and_direction(text, columns)
-        if name not in columns and name.replace(":", "_") in results:  # as --agg has it
+        if name not in columns and name.replace(":", "_") in results:  # accept the --agg spelling, such as sum:amount
             name = name.replace(":", "_")
         if name not in columns:
-            known = f"write one of {', '.join(columns)}, with :desc for descending order"
-            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, known)}")
+            remedy = f"write one of {', '.join(columns)}, with :desc for descending order"
+            raise UsageError(f"--sort: the result has no column {name!r}{did_you_mean(name, columns, remedy)}")
         order.setdefault(name, direction == "desc" if direction else has_top and name in results)
     return order
 
 
 def _columns_of(results: dict[str, Any]) -> list[str]:
-    """Returns the columns that some aggregates read."""
+    """Returns the input columns that the aggregates read."""
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
 
     columns = []
     for aggregate in results.values():
-        function, second = identify(aggregate) or ("count", "")
+        function, second_column = identify(aggregate) or ("count", "")
         if aggregate.column:
             columns.append(aggregate.column)
         if AGGREGATES[function].takes_two_columns:
-            columns.append(second)
+            columns.append(second_column)
     return columns
 
 
 def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
-    """Refuses an aggregate of numbers over a column of another type, in the words of the command line."""
+    """Raises UsageError, with a command-line remedy, if a numeric aggregate is applied to a non-numeric column."""
     import shlex
 
     from mrcore.engine.aggregates.registry import AGGREGATES, identify
@@ -175,10 +185,10 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
 
     schema = schema_of(rows) or NO_COLUMNS
     for aggregate in results.values():
-        function, second = identify(aggregate) or ("count", "")
+        function, second_column = identify(aggregate) or ("count", "")
         definition = AGGREGATES[function]
         names = (
-            [aggregate.column, *([second] if definition.takes_two_columns else [])]
+            [aggregate.column, *([second_column] if definition.takes_two_columns else [])]
             if definition.takes == "numbers"
             else []
         )
@@ -191,46 +201,46 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
                     remedy += f"; in Python, mr.col({column.name!r}).cast(float) reads it as numbers"
                 elif column.type == "string" and not column.arrow:
                     remedy += f"; --type {shlex.quote(f'{column.name}=float')} reads it as numbers"
-                why = why_text(column)
-                what = f"{function} needs a numeric column, but {column.name!r} has type {column.type}"
-                raise UsageError(f"{what}: {why or remedy}") from None
+                reason = why_text(column)
+                problem = f"{function} needs a numeric column, but {column.name!r} has type {column.type}"
+                raise UsageError(f"{problem}: {reason or remedy}") from None
 
 
 def _result_of(text: str) -> tuple[str, Any]:
-    """Returns the name and the aggregate of ``[NAME=]FUNCTION[:COLUMN[:ARGUMENT]]``."""
+    """Parses ``[NAME=]FUNCTION[:COLUMN[:ARGUMENT]]`` into the result column's name and the aggregate."""
     from mrcore.engine.aggregates.registry import AGGREGATES
 
-    name, _, what = text.rpartition("=")
-    function, _, column = what.partition(":")
+    name, _, call = text.rpartition("=")
+    function, _, column = call.partition(":")
     if function not in AGGREGATES:
         raise _no_aggregate(function, column)
-    name = name or what.replace(":", "_")
+    name = name or call.replace(":", "_")
     definition = AGGREGATES[function]
-    if (wanted := definition.argument) is None:
+    if (parameter := definition.argument) is None:
         if not column and function != "count":
             raise UsageError(f"{function} needs a column: write {function}:COLUMN")
         return name, definition.build(column or None)
     column, _, argument = column.rpartition(":")
     try:
-        wanted.parse(argument)
+        parameter.parse(argument)
     except ValueError:
         column = ""
     if not column:
-        raise UsageError(f"{function} needs a column and {wanted.what}: write {function}:COLUMN:{wanted.example}")
+        raise UsageError(f"{function} needs a column and {parameter.what}: write {function}:COLUMN:{parameter.example}")
     return name, definition.build(column, argument)
 
 
-def _no_aggregate(given: str, column: str) -> UsageError:
-    """Returns the error for an unknown function. One of SQL, such as ``avg(amount)``, gets its equivalent."""
+def _no_aggregate(name: str, column: str) -> UsageError:
+    """Returns the error for an unknown aggregate. For SQL syntax such as ``avg(amount)``, it gives the equivalent."""
     from mrcore.cli.guesses.equivalents import AGGREGATES as OUR_NAMES
     from mrcore.engine.aggregates.registry import AGGREGATES
 
-    function = given.lower()
-    if call := re.fullmatch(r"(?i)(\w+) *\( *(distinct +)?(.*?) *\)", given):
+    function = name.lower()
+    if call := re.fullmatch(r"(?i)(\w+) *\( *(distinct +)?(.*?) *\)", name):
         function = "distinct" if call[2] and call[1].lower() == "count" else "" if call[2] else call[1].lower()
         column = call[3].strip("*")
     function = OUR_NAMES.get(function, function)
     if function in AGGREGATES:
-        return UsageError(f"no aggregate {given!r}: write {function}{':' if column else ''}{column}")
-    known = f"there are {', '.join(AGGREGATES)}"
-    return UsageError(f"no aggregate {given!r}{did_you_mean(function, AGGREGATES, known)}")
+        return UsageError(f"no aggregate {name!r}: write {function}{':' if column else ''}{column}")
+    choices = f"there are {', '.join(AGGREGATES)}"
+    return UsageError(f"no aggregate {name!r}{did_you_mean(function, AGGREGATES, choices)}")

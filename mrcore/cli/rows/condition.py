@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import Table
 
-DEPTH_MAX = 50  # of nested parentheses and signs
+DEPTH_MAX = 50  # the maximum nesting of parentheses and unary operators
 QUOTED_MAX = 30  # characters of the condition that an error quotes
 
 _TOKEN = re.compile(
@@ -74,23 +74,24 @@ class _Token(NamedTuple):
 def parse_condition(
     text: str, columns: Collection[str], check: Callable[[Expr], object], *, may_have_more: bool = False
 ) -> Expr:
-    """Returns the expression of a condition.
+    """Parses a ``--where`` condition into an expression.
 
     Args:
-        columns: the names that it may use.
-        check: raises UsageError if the types in a condition do not match. It gets each comparison.
-        may_have_more: the rows may have keys of JSON that are no columns.
+        columns: the column names that the condition may use.
+        check: called with each comparison; raises UsageError if its types do not match.
+        may_have_more: whether the rows may have JSON keys that schema inference has not seen.
 
     Raises:
-        UsageError: the condition is invalid. The error says at which character.
+        UsageError: the condition is invalid. The message gives the character position.
     """
     return _Parser(text, columns, check, may_have_more).whole()
 
 
 def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expression]:
-    """Returns the terms of some conditions that need only partition columns, while the other columns are unknown.
+    """Returns the terms of ``--where`` conditions that use only partition columns, for partition pruning.
 
-    Every name is taken for a column. So a term that could mean something else is left out.
+    The other columns are not known yet, so every name is assumed to be a column. A term whose meaning depends on the
+    schema is therefore left out.
     """
     from mrcore.plan.partition_filter import conditions_on
 
@@ -105,29 +106,33 @@ def partition_conditions(texts: Iterable[str], partitions: Table) -> list[Expres
 
 
 def late_key_remedy(name: str) -> str:
-    """Returns how to make a column of a key of JSON that schema inference has not seen."""
+    """Returns advice on declaring a JSON key that schema inference has not seen."""
     import shlex
 
     return f"if the key first occurs late in the input, state its type, as in --type {shlex.quote(f'{name}=int')}"
 
 
 class _Parser:
+    """A recursive descent parser for ``--where``, with one method for each rule of the module's grammar."""
+
     def __init__(self, text: str, columns: Collection[str], check: Callable[[Expr], object], has_more: bool) -> None:
         self._text = text
         self._columns = columns
         self._check = check
         self._may_have_more = has_more
-        found = [_Token(str(one.lastgroup), one[0], one.start()) for one in _TOKEN.finditer(text)]
-        self._left = [_Token("end", "", len(text)), *reversed(found)]
+        tokens = [_Token(str(match.lastgroup), match[0], match.start()) for match in _TOKEN.finditer(text)]
+        # A stack of the unconsumed tokens, with the next one on top.
+        self._left = [_Token("end", "", len(text)), *reversed(tokens)]
         self._depth = 0
 
     def whole(self) -> Expr:
+        """Parses and type-checks the entire condition."""
         first = self._next
-        made = self._condition()
+        expression = self._condition()
         if self._next.kind != "end":
             raise self._expected("a comparison, 'and', 'or' or the end")
-        self._at(first, self._check, made)
-        return made
+        self._at(first, self._check, expression)
+        return expression
 
     def _condition(self) -> Expr:
         return self._chain(self._conjunction, {"or": operator.or_})
@@ -139,46 +144,47 @@ class _Parser:
         return ~self._nested(self._negation) if self._take("not") else self._predicate()
 
     def _predicate(self) -> Expr:
+        """Parses a comparison, an IS NULL, IN, LIKE or BETWEEN test, or a bare arithmetic expression."""
         first = self._next
         left = self._sum()
         if self._take("is"):
             is_negated = self._take("not")
             self._need("null")
-            made = left.is_null()
+            predicate = left.is_null()
         else:
             is_negated = self._take("not")
             if not is_negated and (sign := self._take(*_COMPARISONS)):
-                made = _COMPARISONS[sign](left, self._operand())
+                predicate = _COMPARISONS[sign](left, self._operand())
             elif self._take("in"):
-                made = self._at(first, left.is_in, self._list())
+                predicate = self._at(first, left.is_in, self._list())
             elif self._take("like"):
-                made = left.like(self._operand())
+                predicate = left.like(self._operand())
             elif self._take("ilike"):
-                made = left.lower().like(self._operand().lower())
+                predicate = left.lower().like(self._operand().lower())
             elif self._take("between"):
-                least = self._operand()
+                lower_bound = self._operand()
                 self._need("and")
-                made = left.between(least, self._operand())
+                predicate = left.between(lower_bound, self._operand())
             elif is_negated:
                 raise self._expected("'in', 'like' or 'between'")
             else:
                 return left
-        if first.kind == "text" and first.content in self._columns and not columns_in(made.made):
+        if first.kind == "text" and first.content in self._columns and not columns_in(predicate.made):
             raise self._error(first, "text in single quotes is a value: put a column name in double quotes")
-        self._at(first, self._check, made)
-        return ~made if is_negated else made
+        self._at(first, self._check, predicate)
+        return ~predicate if is_negated else predicate
 
     def _list(self) -> list[Any]:
-        """Returns plain values where it can, of which ``is_in`` makes a set."""
+        """Parses the list after IN. Returns literals as plain values, so that ``is_in`` can build a set."""
         self._need("(")
         values = [self._operand()]
         while self._take(","):
             values.append(self._operand())
         self._need(")")
-        return [getattr(one.made, "value", one) for one in values]
+        return [getattr(operand.made, "value", operand) for operand in values]
 
     def _operand(self) -> Expr:
-        """Parses the right side of a comparison. There, double quotes around no column's name are those of a text."""
+        """Parses the right side of a comparison, where double-quoted text is a string unless it names a column."""
         if self._next.kind == "quoted" and self._next.content not in self._columns:
             return lit(self._left.pop().content)
         return self._sum()
@@ -190,12 +196,13 @@ class _Parser:
         return self._chain(self._value, _PRODUCTS)
 
     def _value(self) -> Expr:
+        """Parses a literal, a column, a function call, a unary minus or a parenthesized condition."""
         if self._take("-"):
             return self._number("-") if self._next.kind == "number" else -self._nested(self._value)
         if self._take("("):
-            made = self._nested(self._condition)
+            expression = self._nested(self._condition)
             self._need(")")
-            return made
+            return expression
         token = self._next
         word = self._next.text.lower()
         if token.kind == "number":
@@ -210,8 +217,8 @@ class _Parser:
         if token.kind == "word" and self._next.text == "(":
             if word not in FUNCTIONS:
                 raise self._error(token, f"unknown function: use one of {', '.join(FUNCTIONS)}")
-            called: Expr = getattr(self._value(), word)()
-            return called
+            call: Expr = getattr(self._value(), word)()
+            return call
         if word in ("date", "timestamp") and self._next.kind == "text":  # a comparison converts the text
             return self._value()
         if token.content in self._columns:
@@ -221,59 +228,69 @@ class _Parser:
         raise self._no_column(token)
 
     def _number(self, sign: str) -> Expr:
+        """Consumes a number token and returns it as a literal. ``sign`` is "-" or ""."""
         token = self._left.pop()
         text = sign + token.text
-        made: Expr = self._at(token, lit, int(text) if token.text.isdecimal() and len(text) < 40 else float(text))
-        return made
+        literal: Expr = self._at(token, lit, int(text) if token.text.isdecimal() and len(text) < 40 else float(text))
+        return literal
 
-    def _chain(self, operand: Callable[[], Expr], operators: Mapping[str, Callable[[Expr, Expr], Expr]]) -> Expr:
-        made = operand()
+    def _chain(self, parse_operand: Callable[[], Expr], operators: Mapping[str, Callable[[Expr, Expr], Expr]]) -> Expr:
+        """Parses operands joined by left-associative ``operators``."""
+        expression = parse_operand()
         while sign := self._take(*operators):
-            made = operators[sign](made, operand())
-        return made
+            expression = operators[sign](expression, parse_operand())
+        return expression
 
     def _nested(self, parse: Callable[[], Expr]) -> Expr:
+        """Calls ``parse`` one nesting level deeper, and enforces the depth limit."""
         self._depth += 1
         if self._depth > DEPTH_MAX:
             raise self._error(self._next, f"it is nested more than {DEPTH_MAX} deep: simplify it")
-        made = parse()
+        expression = parse()
         self._depth -= 1
-        return made
+        return expression
 
     @property
     def _next(self) -> _Token:
         return self._left[-1]
 
-    def _take(self, *wanted: str) -> str:
+    def _take(self, *candidates: str) -> str:
         """Consumes and returns the next token if it is one of these keywords or signs; otherwise returns ''."""
-        return self._left.pop().text.lower() if self._next.text.lower() in wanted else ""
+        return self._left.pop().text.lower() if self._next.text.lower() in candidates else ""
 
-    def _need(self, wanted: str) -> None:
-        if not self._take(wanted):
-            raise self._expected(repr(wanted))
+    def _need(self, text: str) -> None:
+        """Consumes the keyword or operator ``text``, or raises UsageError if the next token is different."""
+        if not self._take(text):
+            raise self._expected(repr(text))
 
     def _at(self, token: _Token, function: Callable[[Any], Any], argument: object) -> Any:
-        """Calls a function, and adds the place of a token to its error."""
+        """Returns ``function(argument)``. If that raises UsageError, adds the position of ``token`` to the message."""
         try:
             return function(argument)
         except UsageError as error:
-            problem, found, _ = str(error).partition(": convert ")  # with methods of Python
-            remedy = ": only text and dates stand in single quotes, and --type COLUMN=TYPE changes the type of a column"
-            raise self._error(token, problem + (remedy if found else "")) from None
+            problem, separator, _ = str(error).partition(": convert ")  # drop the remedy, which names Python methods
+            remedy = (
+                ": only text and dates belong in single quotes, and --type COLUMN=TYPE changes the type of a column"
+            )
+            raise self._error(token, problem + (remedy if separator else "")) from None
 
-    def _expected(self, what: str) -> UsageError:
+    def _expected(self, expected: str) -> UsageError:
+        """Returns the error for an unexpected next token, with a hint for common mistakes."""
         token = self._next
         if token.text in ("'", '"', "`"):
             return self._error(token, "the quote is not closed: close it, and write a quote inside it twice")
         if token.text == "$":  # as in awk and Miller
-            return self._error(token, f"expected {what}: write the name of a column without $")
-        instead = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
-        return self._error(token, f"expected {what}{instead}")
+            return self._error(token, f"expected {expected}: write the name of a column without $")
+        suggestion = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
+        return self._error(token, f"expected {expected}{suggestion}")
 
     def _no_column(self, token: _Token) -> UsageError:
+        """Returns the error for an unknown column, with a hint on quoting or spelling."""
         name = token.content
-        if longer := [one for one in self._columns if self._text.startswith(one, token.at) and len(one) > len(name)]:
-            return self._error(token, f'no column {name!r}: put the name in double quotes, as in "{longer[0]}"')
+        if longer_names := [
+            column for column in self._columns if self._text.startswith(column, token.at) and len(column) > len(name)
+        ]:
+            return self._error(token, f'no column {name!r}: put the name in double quotes, as in "{longer_names[0]}"')
         remedy = f"the columns are {', '.join(self._columns)}" if self._columns else "the input has no rows"
         if self._columns and self._may_have_more:
             remedy += f"; {late_key_remedy(name)}"
@@ -282,6 +299,7 @@ class _Parser:
         return self._error(token, f"no column {name!r}{did_you_mean(name, self._columns, remedy)}")
 
     def _error(self, token: _Token, problem: str) -> UsageError:
+        """Returns a UsageError that gives the position of ``token`` and quotes the condition from there."""
         rest = self._text[token.at :]
         place = f"character {token.at + 1} ({rest[:QUOTED_MAX]}{'...' if len(rest) > QUOTED_MAX else ''})"
         return UsageError(f"invalid --where at {place if rest else 'its end'}: {problem}")
