@@ -137,8 +137,13 @@ def _corpus_sink_and_graph(
     if not any(isinstance(node, Curate) for node in nodes):
         raise UsageError(f"--like-input needs a corpus step such as dedup(), but {job.name} has none: remove it")
     if arguments.to or arguments.verify or names_server(arguments.output):
-        other = "--to" if arguments.to else "--verify" if arguments.verify else "a server as output"
-        raise UsageError(f"--like-input cannot be combined with {other}: remove one of them")
+        if arguments.to:
+            conflict = "--to"
+        elif arguments.verify:
+            conflict = "--verify"
+        else:
+            conflict = "a server as output"
+        raise UsageError(f"--like-input cannot be combined with {conflict}: remove one of them")
     sink = sink_of(arguments, stdout)
     if sink is not None and any(isinstance(getattr(node, "form", None), Columnar) for node in nodes):
         refuse_terminal(sink, "columnar data")

@@ -187,11 +187,11 @@ def _check_numbers(rows: Node, results: dict[str, Any]) -> None:
     for aggregate in results.values():
         function, second_column = identify(aggregate) or ("count", "")
         definition = AGGREGATES[function]
-        names = (
-            [aggregate.column, *([second_column] if definition.takes_two_columns else [])]
-            if definition.takes == "numbers"
-            else []
-        )
+        if definition.takes != "numbers":
+            continue
+        names = [aggregate.column]
+        if definition.takes_two_columns:
+            names.append(second_column)
         for column in [schema[name] for name in names if name in schema]:
             if column.type in _NO_NUMBERS and not (column.numbers or column.unseen):
                 remedy = "choose another column, or an aggregate such as count, distinct, min or max"
@@ -237,7 +237,9 @@ def _no_aggregate(name: str, column: str) -> UsageError:
 
     function = name.lower()
     if call := re.fullmatch(r"(?i)(\w+) *\( *(distinct +)?(.*?) *\)", name):
-        function = "distinct" if call[2] and call[1].lower() == "count" else "" if call[2] else call[1].lower()
+        function = call[1].lower()
+        if call[2]:  # only COUNT(DISTINCT ...) has an equivalent
+            function = "distinct" if function == "count" else ""
         column = call[3].strip("*")
     function = OUR_NAMES.get(function, function)
     if function in AGGREGATES:

@@ -62,7 +62,7 @@ _INSTEAD = {"&&": "and", "&": "and", "||": "or", "|": "or", "!": "not", "~": "no
 class _Token(NamedTuple):
     kind: str  # a group of _TOKEN, or "end"
     text: str
-    at: int
+    at: int  # the character offset in the condition
 
     @property
     def content(self) -> str:
