@@ -1,4 +1,4 @@
-"""Makes what the API says of a job from its record. What has another form there than it should counts as missing."""
+"""Builds the API's description of a job from its history record. Fields of the wrong type count as missing."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ TEXT_MAX = 2000
 
 
 def queued_job(order: JobOrder) -> Job:
-    """Returns a job that has no record yet."""
+    """Returns the summary of a queued job, which has no record yet."""
     job = order.submission
     return Job(
         id=order.id,
@@ -38,17 +38,17 @@ def queued_job(order: JobOrder) -> Job:
 
 
 def queued_detail(order: JobOrder, job: Job) -> JobDetail:
-    """Returns all about such a job."""
+    """Returns the full description of a queued job."""
     return JobDetail(**msgspec.structs.asdict(job), command=["mrcore", *order.words], submission=order.submission)
 
 
 def order_of(record: StoredJob) -> JobOrder | None:
-    """Returns how the service has accepted a job; None if it was started on this machine."""
+    """Returns the accepted submission in a job's record, or None if the job was not started by the service."""
     return _field(record.about, "served", JobOrder, None)
 
 
 def job_of(record: StoredJob) -> Job:
-    """Returns a job as of now. Cost: it reads two small files."""
+    """Returns the current summary of a job. Reads two small files."""
     state: Any = record.state
     about = record.about
     status = record.status()
@@ -81,13 +81,13 @@ def job_of(record: StoredJob) -> Job:
 
 
 def detail_of(record: StoredJob) -> JobDetail:
-    """Returns all that a record says of its job as a whole."""
+    """Returns the full description of a job from its record."""
     job = job_of(record)
     about = record.about
     status = record.status()
     order = order_of(record)
     slow: list[Any] = _field(status, "slow", list[tuple[str, str, int, float]], []) if job.state == RUNNING else []
-    unwritten = _field(status, "history_error", str, "")
+    write_error = _field(status, "history_error", str, "")
     return JobDetail(
         **msgspec.structs.asdict(job),
         command=_field(about, "argv", list[str], []),
@@ -97,26 +97,27 @@ def detail_of(record: StoredJob) -> JobDetail:
         traceback=_field(status, "traceback", str, ""),
         counters=_field(status, "counters", dict[str, int], {}),
         translation=_field(status, "translation", dict[str, int], {}),
-        slow_records=[SlowRecord(*one) for one in slow],
-        damage=[*record.damage, *([f"the record is incomplete: {unwritten}"] if unwritten else [])],
+        slow_records=[SlowRecord(*entry) for entry in slow],
+        damage=[*record.damage, *([f"the record is incomplete: {write_error}"] if write_error else [])],
     )
 
 
 def output_of(record: StoredJob) -> str | None:
-    """Returns the whole path or the URL of a job's output; None if it has none."""
+    """Returns the absolute path or the URL of a job's output, or None if it has none."""
     about = record.about
-    # A job of the service whose output was complete has not been planned, so only its words say where that is.
+    # If a submitted job's output was already complete, the job was never planned, so only its arguments name it.
     words: list[str] = _field(about, "argv", list[str], []) if "served" in about else []
-    named = next((word.removeprefix("--output=") for word in words if word.startswith("--output=")), None)
-    if server_kind(named):  # which is no path, so the job's own record has none
-        return named
-    output = _field(about, "output", str, named if "cwd" not in about else None)
+    output_option = next((word.removeprefix("--output=") for word in words if word.startswith("--output=")), None)
+    if server_kind(output_option):  # a topic or database, for which the record has no path
+        return output_option
+    output = _field(about, "output", str, output_option if "cwd" not in about else None)
     if output is None or output.startswith("cluster:") or is_url(output):
         return output
     return os.path.join(_field(about, "cwd", str, "/"), output).rstrip("/") or "/"
 
 
 def _local_job(record: StoredJob, started: str | None) -> Job:
+    """Returns the base summary of a job that was started on this machine without the service."""
     about = record.about
     verb = _field(about, "verb", str, "")[:TEXT_MAX]
     return Job(
@@ -130,7 +131,7 @@ def _local_job(record: StoredJob, started: str | None) -> Job:
 
 
 def _paths(about: dict[str, Any]) -> list[str]:
-    """Returns the first inputs. Records before version 4 have URLs with their signatures."""
+    """Returns the first few input paths without secrets. Records before version 4 contain signed URLs."""
     return [without_secrets(path) for path in _field(about, "paths", list[str], [])[:INPUTS_TOLD]]
 
 
@@ -138,14 +139,16 @@ def _phases(status: dict[str, Any], job: Job) -> list[PhaseCount]:
     phases = []
     for name, (done, tasks) in _field(status, "tasks", dict[str, tuple[int, int]], {}).items():
         share = min(1.0, done / tasks) if tasks > 0 else 1.0
-        if name == job.phase and job.stage == 1 and job.state == RUNNING:  # tasks that read the input say how far
+        # Tasks that read the input report finer progress.
+        if name == job.phase and job.stage == 1 and job.state == RUNNING:
             share = min(1.0, max(share, _field(status, "share", float, 0.0)))
         phases.append(PhaseCount(name, min(done, tasks), tasks, round(100 * share, 1)))
     return phases
 
 
-def _field(found: dict[str, Any], name: str, kind: Any, default: T) -> Any | T:
+def _field(fields: dict[str, Any], name: str, kind: Any, default: T) -> Any | T:
+    """Returns a field converted to ``kind``, or ``default`` if it is missing or has another type."""
     try:
-        return msgspec.convert(found[name], kind)
+        return msgspec.convert(fields[name], kind)
     except (KeyError, msgspec.ValidationError):
         return default

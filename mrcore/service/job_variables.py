@@ -22,12 +22,12 @@ _YOUNG_S = 60  # the job of a younger file may not be in the database yet
 
 
 def variables_path(state: str, identity: str) -> str:
-    """Returns the path of a job's file in the state folder of the service."""
+    """Returns the path of a job's variables file in the service's state directory."""
     return os.path.join(state, "variables", identity)
 
 
 def save_variables(path: str, variables: Mapping[str, str]) -> None:
-    """Writes the file of a job durably."""
+    """Writes a job's environment variables durably to a private file."""
     write_secret(os.fsencode(path), msgspec.json.encode(variables))
 
 
@@ -44,13 +44,13 @@ def load_variables(path: str) -> dict[str, str]:
 
 
 def remove_variables(path: str) -> None:
-    """Removes the file of a job, if there is one."""
+    """Removes a job's variables file, if it exists."""
     with contextlib.suppress(FileNotFoundError):
         os.unlink(path)
 
 
 def sweep_variables(state: str, is_needed: Callable[[str], bool]) -> None:
-    """Removes the files of all jobs for whose ID ``is_needed`` is false."""
+    """Removes the variables files, except very recent ones, of jobs for whose ID ``is_needed`` is false."""
     with contextlib.suppress(FileNotFoundError), os.scandir(variables_path(state, "")) as entries:
         for entry in entries:
             if time.time() - entry.stat().st_mtime > _YOUNG_S and not is_needed(entry.name):

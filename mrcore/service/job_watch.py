@@ -1,8 +1,8 @@
-"""Starts jobs that wait, and follows those that run, by their records.
+"""Starts queued jobs, and tracks running jobs by polling their history records.
 
-The database says ``queued`` until the service has seen the job's record. So after a crash the next service starts a
-process for each such job that has no record, and the record lets only one of them run it. Nothing here depends on
-being the parent of a job: that only makes the service notice its end sooner.
+A job stays ``queued`` in the database until the service has seen its record. After a crash, the service starts a
+process for each queued job without a record; if that makes two processes, only the one that claims the record runs the
+job. Nothing depends on being a job's parent process, which only lets the service notice its exit sooner.
 """
 
 from __future__ import annotations
@@ -39,13 +39,13 @@ if TYPE_CHECKING:
 RUNNER = "mrcore.cli.served"
 LOOK_S = 0.1
 PAUSE_S = 2.0
-"""After the system has had no room for a job or for its row."""
+"""How long to stop starting jobs after a failure to start a process or to write a job's state."""
 CLOCK_S = 1.0
-"""A job of which only the time has changed is told so often."""
+"""The interval between updates about a job when only its elapsed time has changed."""
 
 
 def ticket_of(order: JobOrder) -> Ticket:
-    """Returns what the queue needs to know of a job."""
+    """Returns the queue entry for a job."""
     return Ticket(order.id, order.owner, order.submission.priority, order.memory)
 
 
@@ -53,11 +53,11 @@ class _Followed:
     """A job whose row in the database is not final.
 
     Attributes:
-        ticket: None: it takes nothing of the service's room.
-        job: as it was told last; None: its record was not seen yet.
-        written: the state in its row.
-        process: that this service has started for it.
-        status: with which its process has ended; None: nobody has heard of an end.
+        ticket: its queue entry, or None if it does not count against the service's limits.
+        job: the last published summary, or None if its record has not been seen yet.
+        written: the state in its database row.
+        process: the process that this service started for it, if any.
+        status: the exit status of its process, or None if no exit has been observed.
     """
 
     def __init__(self, ticket: Ticket | None) -> None:
@@ -71,10 +71,10 @@ class _Followed:
 
 
 class JobWatch:
-    """See the module. All calls are made on the event loop.
+    """Starts queued jobs and keeps the database in sync with their records. Must be used on the event loop.
 
     Attributes:
-        queue: the jobs that wait.
+        queue: the queued jobs.
     """
 
     def __init__(
@@ -93,12 +93,12 @@ class JobWatch:
         self._paused_until = 0.0
 
     async def recover(self) -> None:
-        """Finds the jobs again that waited or ran when the last service ended."""
+        """Restores the jobs that were queued or running when the service last stopped."""
 
         def read(db: sqlite3.Connection) -> tuple[list[Ticket], list[str]]:
             orders = db.execute("SELECT job_order FROM queue")
             tickets = [ticket_of(msgspec.json.decode(data, type=JobOrder)) for (data,) in orders]
-            return tickets, [one for (one,) in db.execute("SELECT id FROM jobs WHERE state = 'running'")]
+            return tickets, [job_id for (job_id,) in db.execute("SELECT id FROM jobs WHERE state = 'running'")]
 
         tickets, running = await self._database.read(read)
         for ticket in tickets:
@@ -111,26 +111,26 @@ class JobWatch:
         await self.look()
 
     def add(self, order: JobOrder) -> None:
-        """Lets a job wait that is in the database."""
+        """Queues a job that is already stored in the database."""
         self.queue.add(ticket_of(order))
         self._wake.set()
 
     def follow(self, identity: str) -> None:
-        """Follows a job that has, or had, a record."""
+        """Starts tracking a job that has, or had, a record."""
         self.queue.remove(identity)
         if identity not in self._followed:
             record = job_by_id(identity)
             order = None if record is None else order_of(record)
             self._followed[identity] = _Followed(None if order is None else ticket_of(order))
-            self._followed[identity].status = 0  # nobody is going to make a record if there is none
+            self._followed[identity].status = 0  # no process will create the record if it is missing
         self._wake.set()
 
     def is_followed(self, identity: str) -> bool:
-        """Whether the row of a job is going to change."""
+        """Returns whether a job is queued or tracked, so that its database row will still change."""
         return identity in self._followed or identity in self.queue
 
     def now(self, job: Job) -> Job:
-        """Returns a job of the database as it is now."""
+        """Returns the current summary of a job that was read from the database."""
         followed = self._followed.get(job.id)
         if followed is not None and followed.job is not None:
             return followed.job
@@ -139,12 +139,12 @@ class JobWatch:
         return job
 
     def order(self, identity: str) -> JobOrder | None:
-        """Returns the order of a job whose record the service has not seen yet."""
+        """Returns the accepted submission of a job, or None once the service has seen its record."""
         row = self._database.row("SELECT job_order FROM queue WHERE id = ?", identity)
         return None if row is None else msgspec.json.decode(row[0], type=JobOrder)
 
     def end_unrun(self, order: JobOrder, outcome: str, error: str) -> bool:
-        """Claims a job, so that it never runs; returns whether this has come before its process.
+        """Claims a job's record and ends it with ``outcome``. Returns False if its process claimed the record first.
 
         Raises:
             OSError: the record cannot be written.
@@ -156,7 +156,7 @@ class JobWatch:
         return record is not None
 
     async def run(self) -> None:
-        """Works until it is cancelled."""
+        """Polls running jobs and starts queued ones, until cancelled."""
         while True:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_S if self._followed else PAUSE_S):
@@ -173,11 +173,13 @@ class JobWatch:
     @property
     def _running(self) -> list[Ticket]:
         followed = self._followed.values()
-        return [one.ticket for one in followed if one.ticket and (one.job is None or one.job.state == RUNNING)]
+        return [
+            entry.ticket for entry in followed if entry.ticket and (entry.job is None or entry.job.state == RUNNING)
+        ]
 
     def reserved(self) -> list[int]:
-        """Returns the memory of each job that the service runs."""
-        return [one.memory for one in self._running]
+        """Returns the reserved memory, in bytes, of each job that the service is running."""
+        return [ticket.memory for ticket in self._running]
 
     def _why_waiting(self, identity: str) -> str:
         running = self._running
@@ -188,21 +190,22 @@ class JobWatch:
         first = self.queue.first(running)
         if first is None or self._fits(first, running):
             return "its process is starting" if first is None or first.id == identity else "queued"
-        whose = "waits" if first.id == identity else f"queued behind job {first.id}, which waits"
-        return f"{whose} for {show_size(first.memory)} of memory, which running jobs hold"
+        prefix = "waits" if first.id == identity else f"queued behind job {first.id}, which waits"
+        return f"{prefix} for {show_size(first.memory)} of memory, which running jobs hold"
 
     def _fits(self, ticket: Ticket, running: list[Ticket]) -> bool:
-        # A job that has waited through a restart may want more than all. Then it runs alone.
-        return not running or sum([one.memory for one in [ticket, *running]]) <= self._settings.memory
+        # After a restart, a queued job may need more than the whole budget. It then runs alone.
+        return not running or sum([entry.memory for entry in [ticket, *running]]) <= self._settings.memory
 
     def _start_some(self) -> None:
+        """Starts queued jobs in order, until the limit on running jobs or memory is reached."""
         while len(running := self._running) < self._settings.running_max and time.monotonic() >= self._paused_until:
             ticket = self.queue.first(running)
             if ticket is None or not self._fits(ticket, running):
                 return
             order = self.order(ticket.id)
             followed = _Followed(ticket)
-            if order is None:  # somebody has found it in a list, and cancelled it, before it was added here
+            if order is None:  # a user cancelled it after it was stored, but before it was queued
                 self.queue.remove(ticket.id)
                 continue
             try:
@@ -219,16 +222,17 @@ class JobWatch:
         followed.status = status
         self._wake.set()
 
-    def _pause(self, why: str) -> None:
-        if why != self._trouble or time.monotonic() > self._paused_until + 60:
-            self._note(f"jobs wait: {why}")
-        self._trouble = why
+    def _pause(self, cause: str) -> None:
+        """Stops starting jobs for ``PAUSE_S``, and logs the cause unless it repeats a recent one."""
+        if cause != self._trouble or time.monotonic() > self._paused_until + 60:
+            self._note(f"jobs wait: {cause}")
+        self._trouble = cause
         self._paused_until = time.monotonic() + PAUSE_S
 
     # ---- jobs that run ----------------------------------------------------------------------------
 
     async def look(self) -> None:
-        """Looks at the record of each job, tells what has changed, and writes new states."""
+        """Reads the record of each tracked job, publishes its changes, and stores new states in the database."""
         async with self._looking:
             for identity, followed in list(self._followed.items()):
                 try:
@@ -236,12 +240,13 @@ class JobWatch:
                         await self._look_at(record, followed)
                     elif followed.status is not None or followed.job is not None:
                         await self._miss(identity, followed)
-                except Refusal as refusal:  # the next look tries it again
+                except Refusal as refusal:  # the next poll retries
                     self._pause(str(refusal))
                 except OSError as error:
                     self._pause(f"cannot read the record of a job: {reason(error)}")
 
     async def _look_at(self, record: StoredJob, followed: _Followed) -> None:
+        """Publishes a job's progress and stores a changed state. Stops tracking the job once it has ended."""
         job = job_of(record)
         old = followed.job
         now = time.monotonic()
@@ -255,7 +260,7 @@ class JobWatch:
         if job.state == followed.written:
             return
         if job.state != RUNNING and followed.process and followed.process.pid != record.about.get("pid"):
-            followed.process.kill()  # it is too late for its claim, which would succeed once the record is deleted
+            followed.process.kill()  # it lost the claim, but could still run the job once the record is deleted
 
         def write(db: sqlite3.Connection) -> None:
             put_job(db, job)
@@ -263,7 +268,7 @@ class JobWatch:
 
         try:
             await self._database.write(write)
-        finally:  # only now, so that whoever hears of it finds it in lists
+        finally:  # publish after the write, so that listeners find the new state in lists
             self._changes.tell(job.id, "job", job)
         followed.written = job.state
         if job.state != RUNNING:
@@ -271,7 +276,7 @@ class JobWatch:
             self._meters.end(job)
 
     async def _miss(self, identity: str, followed: _Followed) -> None:
-        """Handles a job without a record: its process has died before it made one, or somebody has removed it."""
+        """Handles a job without a record: its process died before creating one, or the record was removed."""
         order = self.order(identity) if followed.job is None else None
         if order is None:
             await self._database.write(lambda db: drop_job(db, identity))
@@ -282,7 +287,7 @@ class JobWatch:
         try:
             error = f"its process exited immediately with status {followed.status}: resume it, or see 'mrcore doctor'"
             self.end_unrun(order, "failed", error)
-        except OSError as wrong:  # for the same reason, probably
+        except OSError as write_error:  # probably the same error that stopped its process
             del self._followed[identity]
             self.queue.add(ticket_of(order))
-            self._pause(f"cannot write the record of a job: {reason(wrong)}")
+            self._pause(f"cannot write the record of a job: {reason(write_error)}")

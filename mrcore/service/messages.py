@@ -1,7 +1,7 @@
-"""What the API takes and gives about jobs and tokens. The service, its client and its OpenAPI document share these.
+"""API request and response types for jobs and tokens, shared by the service, its client and its OpenAPI document.
 
-Times are RFC 3339 in UTC, durations are seconds, and sizes are bytes. The first paragraph of each docstring, and what
-it says of attributes, stands in the document.
+Times are RFC 3339 in UTC, durations are seconds, and sizes are bytes. The first paragraph and the attribute
+descriptions of each docstring appear in the document.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 State = Literal["queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached"]
 Scope = Literal["viewer", "submitter", "admin"]
 SCOPES: tuple[Scope, ...] = ("viewer", "submitter", "admin")
-"""Each may do what those before it may."""
+"""Each scope includes the rights of the scopes before it."""
 LIVE = ("queued", "running")
 
 Text = Annotated[str, Meta(max_length=4096)]
@@ -39,22 +39,23 @@ class Submission(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=
     """A job to be run.
 
     Attributes:
-        verb: of the command, such as ``wordcount``; ``run`` for a job in Python. ``score``, ``rewrite`` and
-            ``streaming`` run code too, so a service that takes no bundles refuses them.
-        inputs: files, folders, patterns or URLs under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
-            A relative path starts at the first folder. For ``mix``, each is ``PATH=WEIGHT``.
-        output: a folder or URL for part files, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
-            ``table``. ``grep`` writes one file, as does ``sort`` unless the name ends in a slash. Without it, the
-            service keeps what the command prints.
+        verb: the mrcore command, such as ``wordcount``, or ``run`` for a Python job. ``score``, ``rewrite`` and
+            ``streaming`` run code too, so a service that accepts no bundles refuses them.
+        inputs: files, directories, patterns or URLs under an allowed root, or allowed topics:
+            ``kafka://HOST:PORT/TOPIC``. A relative path starts at the first allowed directory. For ``mix``, each is
+            ``PATH=WEIGHT``.
+        output: a directory or URL for part files, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the
+            option ``table``. ``grep`` writes one file, as does ``sort`` unless the name ends in a slash. If omitted,
+            the service keeps the command's standard output.
         options: options of the verb without their dashes, as in ``{"lower": true, "agg": ["count"]}``. The patterns of
             ``grep`` are ``regexp``. Models and tokenizers must be files under a root.
         file: for ``run``, ``score`` and ``rewrite``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under
-            ``--jobs-dir``. For ``streaming``, the name of a bundle that is no zip.
+            ``--jobs-dir``. For ``streaming``, the file name of a bundle that is not a zip.
         bundle: a blob with a zip of this file and its modules, or with the file alone. The programs of ``streaming``
             get all of it in their working directory.
-        arguments: for the class or function of the job.
-        reducers: how many part files.
-        combiner: false: map tasks of a job in Python shuffle all their values.
+        arguments: passed to the class or function of the job.
+        reducers: the number of part files.
+        combiner: if false, the map tasks of a Python job shuffle all their values without combining them.
         priority: among one token's queued jobs, the highest priority starts first.
         name: a display name; by default the file or the verb.
         cwd: the working directory for the code of a bundle; by default the first root.
@@ -92,14 +93,14 @@ class Job(Struct, kw_only=True):
     """A summary of a job.
 
     Attributes:
-        owner: the name of the token that has submitted it; empty: it was started on the service's machine.
-        inputs: the first five.
+        owner: the name of the token that submitted it, or empty if it was started directly on the service's machine.
+        inputs: the first five inputs.
         phase: the running phase, which is number ``stage`` of ``stages``.
-        operators: what the tasks of that phase do, while the job runs.
-        eta_s: until the input is read, at the speed so far.
-        pending_reason: why it waits.
+        operators: the operators that the running phase executes.
+        eta_s: the estimated time until all input is read, at the average speed so far.
+        pending_reason: why it is waiting.
         status: the last status that a user function set.
-        error: one line.
+        error: a one-line error message.
         resumes: the job that this one resumes.
     """
 
@@ -137,7 +138,7 @@ class PlanStage(Struct, frozen=True):
     Attributes:
         reads: the numbers of the stages that it reads.
         operators: such as ``read_csv, filter, group_by``.
-        paths: the first five that it reads.
+        paths: the first five paths that it reads.
     """
 
     tier: str
@@ -164,10 +165,10 @@ class JobDetail(Job, kw_only=True):
     Attributes:
         plan: the first 100 stages.
         error_type: the class of the error in Python, such as ``UserCodeError``.
-        traceback: of the user's function that failed.
-        counters: once it has succeeded.
+        traceback: the traceback of the user function that failed.
+        counters: the job's counters, once it has succeeded.
         translation: ``records_translated`` and ``records_fallback``, once a job with translated mappers has succeeded.
-        damage: what could not be read of its record.
+        damage: the parts of its record that could not be read.
     """
 
     command: list[str] = []
@@ -198,7 +199,7 @@ class EventPage(Struct):
 
 
 class Part(Struct, frozen=True):
-    """A file of an output. ``types`` are those of the columns that a job in Python wrote."""
+    """A file of an output. ``types`` are the column types, if a Python job wrote it."""
 
     file: str
     bytes: int
@@ -208,7 +209,7 @@ class Part(Struct, frozen=True):
 
 
 class Output(Struct):
-    """What a job wrote. ``path`` is null if the service has kept what the job printed, as the file ``result``."""
+    """A job's output. If the job printed its result, ``path`` is null and the only file is ``result``."""
 
     path: str | None
     parts: list[Part]
@@ -216,7 +217,7 @@ class Output(Struct):
 
 
 class Blob(Struct, frozen=True):
-    """An uploaded file. ``blob`` is what a submission names as its bundle."""
+    """An uploaded file. ``blob`` is the ID to use as a submission's ``bundle``."""
 
     blob: str
     bytes: int

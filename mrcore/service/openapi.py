@@ -1,4 +1,4 @@
-"""Makes the OpenAPI 3.1 document from the operations and their structs. ``docs/reference/openapi.json`` is a copy."""
+"""Builds the OpenAPI 3.1 document from the operations and their structs. ``docs/reference/openapi.json`` is a copy."""
 
 from __future__ import annotations
 
@@ -31,23 +31,23 @@ _ABOUT = "Submits, watches and cancels jobs. Times are RFC 3339, durations are s
 
 
 def document_of(operations: Sequence[Operation]) -> dict[str, Any]:
-    """Returns the document."""
-    listed = [one for one in operations if one.is_listed]
-    types = [{name: kind for name, kind in one.types().items() if _is_struct(kind)} for one in listed]
-    kinds = list(dict.fromkeys([Problem, *[kind for some in types for kind in some.values()]]))
+    """Returns the OpenAPI document for the listed operations."""
+    listed = [operation for operation in operations if operation.is_listed]
+    types = [{name: kind for name, kind in operation.types().items() if _is_struct(kind)} for operation in listed]
+    kinds = list(dict.fromkeys([Problem, *[kind for structs in types for kind in structs.values()]]))
     references, components = msgspec.json.schema_components(kinds, ref_template=_REF)
     schemas = dict(zip(kinds, references, strict=True))
     for component in components.values():
         _describe_fields(component)
         for field in component["properties"].values():  # null comes last, whatever the release of msgspec
-            field.get("anyOf", []).sort(key=lambda one: one == {"type": "null"})
+            field.get("anyOf", []).sort(key=lambda variant: variant == {"type": "null"})
     paths: dict[str, dict[str, Any]] = {}
-    for one, some in zip(listed, types, strict=True):
-        told = _operation(one, {name: schemas[kind] for name, kind in some.items()}, components)
-        paths.setdefault(_PARAMETER.sub(r"{\1}", one.path), {})[one.method.lower()] = told
-    for some in types:
-        if "query" in some:
-            components.pop(some["query"].__name__, None)
+    for operation, structs in zip(listed, types, strict=True):
+        description = _operation(operation, {name: schemas[kind] for name, kind in structs.items()}, components)
+        paths.setdefault(_PARAMETER.sub(r"{\1}", operation.path), {})[operation.method.lower()] = description
+    for structs in types:
+        if "query" in structs:
+            components.pop(structs["query"].__name__, None)
     problem = {"description": "An error.", "content": {PROBLEM: {"schema": schemas[Problem]}}}
     return {
         "openapi": "3.1.0",
@@ -68,11 +68,12 @@ def _is_struct(kind: object) -> bool:
 
 
 def _plain(text: str) -> str:
+    """Converts docstring text to a single line of Markdown."""
     return " ".join(text.replace("``", "`").split())
 
 
 def _describe_fields(schema: dict[str, Any]) -> None:
-    """Moves what a docstring says of attributes to them."""
+    """Moves the ``Attributes:`` entries of a schema's description to the descriptions of its properties."""
     first, _, rest = inspect.cleandoc(schema.get("description", "")).partition("\nAttributes:\n")
     schema["description"] = _plain(first)
     for names, text in _ATTRIBUTE.findall(rest):
@@ -80,46 +81,49 @@ def _describe_fields(schema: dict[str, Any]) -> None:
             schema["properties"][name]["description"] = _plain(text)
 
 
-def _operation(one: Operation, schemas: dict[str, Any], components: dict[str, Any]) -> dict[str, Any]:
-    summary, _, more = (inspect.getdoc(one.run) or "").partition("\n\n")
+def _operation(operation: Operation, schemas: dict[str, Any], components: dict[str, Any]) -> dict[str, Any]:
+    """Returns the OpenAPI operation object, with its text taken from the handler's docstring."""
+    summary, _, details = (inspect.getdoc(operation.run) or "").partition("\n\n")
     parameters: list[dict[str, Any]] = [
         {"name": name, "in": "path", "required": True, "schema": {"type": "string", "minLength": 1}}
-        for name in _PARAMETER.findall(one.path)
+        for name in _PARAMETER.findall(operation.path)
     ]
     if "query" in schemas:
         query = components[schemas["query"]["$ref"].rpartition("/")[2]]
         parameters += [_query(name, field, query["required"]) for name, field in query["properties"].items()]
     parameters += [
         {"name": name, "in": "header", "description": _HEADERS[name], "schema": {"type": "string"}}
-        for name in one.headers
+        for name in operation.headers
     ]
-    told: dict[str, Any] = {
-        "operationId": one.run.__name__,
-        "tags": [one.path.removeprefix(API).split("/")[1] if one.path.startswith(API) else "service"],
+    spec: dict[str, Any] = {
+        "operationId": operation.run.__name__,
+        "tags": [operation.path.removeprefix(API).split("/")[1] if operation.path.startswith(API) else "service"],
         "summary": _plain(summary),
-        "description": _plain(more + ("" if one.scope is None else f" Scope: {one.scope}.")),
+        "description": _plain(details + ("" if operation.scope is None else f" Scope: {operation.scope}.")),
         "parameters": parameters,
-        "responses": _responses(one, schemas.get("return")),
+        "responses": _responses(operation, schemas.get("return")),
     }
-    if "body" in schemas or one.takes:
+    if "body" in schemas or operation.takes:
         schema = schemas.get("body", {"type": "string", "format": "binary"})
-        told["requestBody"] = {"required": True, "content": {one.takes or JSON: {"schema": schema}}}
-    return told | ({"security": []} if one.scope is None else {})
+        spec["requestBody"] = {"required": True, "content": {operation.takes or JSON: {"schema": schema}}}
+    return spec | ({"security": []} if operation.scope is None else {})
 
 
 def _query(name: str, field: dict[str, Any], required: list[str]) -> dict[str, Any]:
-    """Returns a parameter. A query has no null: such a value is left out."""
+    """Returns the OpenAPI object for a query parameter. Drops null from its schema, since a query cannot send null."""
     schema = {key: value for key, value in field.items() if key not in ("anyOf", "description") and value is not None}
-    schema |= next((one for one in field.get("anyOf", ()) if one != {"type": "null"}), {})
-    told = {"description": field["description"]} if "description" in field else {}
-    return {"name": name, "in": "query", "required": name in required, **told, "schema": schema}
+    schema |= next((variant for variant in field.get("anyOf", ()) if variant != {"type": "null"}), {})
+    description = {"description": field["description"]} if "description" in field else {}
+    return {"name": name, "in": "query", "required": name in required, **description, "schema": schema}
 
 
-def _responses(one: Operation, schema: dict[str, Any] | None) -> dict[str, Any]:
-    content: dict[str, Any] = {JSON: {"schema": schema}} if schema else {kind: {} for kind in one.gives}
-    found: dict[str, Any] = {str(one.status): {"description": "Success.", **({"content": content} if content else {})}}
-    if "Range" in one.headers:
-        found["206"] = {"description": "Partial content.", "content": content}
-    if "If-None-Match" in one.headers:
-        found["304"] = {"description": "Not modified."}
-    return found | {status: {"$ref": "#/components/responses/Problem"} for status in ("4XX", "5XX")}
+def _responses(operation: Operation, schema: dict[str, Any] | None) -> dict[str, Any]:
+    content: dict[str, Any] = {JSON: {"schema": schema}} if schema else {kind: {} for kind in operation.gives}
+    responses: dict[str, Any] = {
+        str(operation.status): {"description": "Success.", **({"content": content} if content else {})}
+    }
+    if "Range" in operation.headers:
+        responses["206"] = {"description": "Partial content.", "content": content}
+    if "If-None-Match" in operation.headers:
+        responses["304"] = {"description": "Not modified."}
+    return responses | {status: {"$ref": "#/components/responses/Problem"} for status in ("4XX", "5XX")}

@@ -1,7 +1,7 @@
-"""An operation of the API: one function, from which both its route and its part of the OpenAPI document are made.
+"""Defines API operations. Each is one handler function, from which its route and its OpenAPI entry are derived.
 
-The function takes a :class:`Call`. If it has a parameter ``query`` or ``body``, the annotation is the struct into which
-that is decoded. It returns a struct, which becomes JSON; or None; or a response of Starlette.
+The handler takes a :class:`Call`. If it has a parameter ``query`` or ``body``, that part of the request is decoded into
+the annotated struct. It returns a struct, which is sent as JSON; or None; or a Starlette response.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ JSON_BYTES_MAX = 1 << 20
 
 
 class Call:
-    """One request that has passed the gate.
+    """An authorized request.
 
     Attributes:
-        who: has sent it. For an operation without a scope, that may be nobody, with an empty name.
-        path: the values of its parameters.
-        headers: for the answer.
+        who: the caller. For an operation without a scope, this is an anonymous caller with an empty name.
+        path: the values of the path parameters.
+        headers: headers to add to the response.
     """
 
     def __init__(self, service: Service, request: Request, who: Caller) -> None:
@@ -48,10 +48,10 @@ class Call:
         self.headers: dict[str, str] = {}
 
     async def pieces(self, size_max: int) -> AsyncIterator[bytes]:
-        """Yields the body.
+        """Yields the request body in chunks.
 
         Raises:
-            Refusal: it is larger, or cut.
+            Refusal: the body exceeds ``size_max`` bytes, or is truncated.
         """
         too_large = Refusal(413, "too_large", f"the body exceeds {size_max:,} bytes: send less")
         if int(self.request.headers.get("content-length", 0)) > size_max:  # the parser has checked that it is a number
@@ -66,7 +66,7 @@ class Call:
             raise bad_request(f"the body is truncated after {size:,} bytes: send it again") from None
 
     async def body(self, size_max: int) -> bytes:
-        """Returns the body. Raises what :meth:`pieces` does."""
+        """Returns the request body. Raises Refusal if it exceeds ``size_max`` bytes or is truncated."""
         return b"".join([piece async for piece in self.pieces(size_max)])
 
     def link(self, path: str) -> str:
@@ -75,15 +75,15 @@ class Call:
 
 
 class Operation(NamedTuple):
-    """See the module.
+    """An API endpoint: its method, path, required scope and handler.
 
     Attributes:
-        path: as Starlette has it.
-        scope: that a token needs; None: nobody needs one.
-        status: of success.
-        gives: the media types of its answer, if that is no struct.
-        takes: the media type of a body that it reads itself.
-        headers: of the request, that it looks at.
+        path: the route, in Starlette's syntax.
+        scope: the scope that a token needs, or None if no token is needed.
+        status: the HTTP status on success.
+        gives: the media types of the response, if it is not a struct.
+        takes: the media type of a request body that the handler reads itself.
+        headers: the request headers that the handler uses.
         is_listed: whether it is in the OpenAPI document.
     """
 
@@ -98,13 +98,13 @@ class Operation(NamedTuple):
     is_listed: bool = True
 
     def types(self) -> dict[str, Any]:
-        """Returns the annotations of ``query``, ``body`` and ``return``, as far as the function has them."""
+        """Returns the handler's annotations for ``query``, ``body`` and ``return``, where present."""
         hints = inspect.get_annotations(self.run, eval_str=True)
         return {name: hints[name] for name in ("query", "body", "return") if name in hints}
 
 
 class Performer:
-    """Decodes what an operation takes, calls it, and encodes what it gives."""
+    """Decodes a request's query and body, calls the operation, and encodes its result."""
 
     def __init__(self, operation: Operation) -> None:
         self.operation = operation
@@ -112,36 +112,36 @@ class Performer:
         self._query = types.get("query")
         self._body = msgspec.json.Decoder(types["body"]) if "body" in types else None
         fields = () if self._query is None else msgspec.structs.fields(self._query)
-        self._lists = [one.encode_name for one in fields if _is_list(one.type)]
+        self._lists = [field.encode_name for field in fields if _is_list(field.type)]
 
     async def __call__(self, call: Call) -> Response:
-        given: dict[str, object] = {}
+        arguments: dict[str, object] = {}
         if self._query is not None:
-            given["query"] = self._decode_query(call.request)
+            arguments["query"] = self._decode_query(call.request)
         if self._body is not None:
-            given["body"] = await self._decode_body(call, self._body)
-        answer = await self.operation.run(call, **given)
+            arguments["body"] = await self._decode_body(call, self._body)
+        result = await self.operation.run(call, **arguments)
         status = self.operation.status
-        if isinstance(answer, Response):
-            return answer
-        if answer is None:
+        if isinstance(result, Response):
+            return result
+        if result is None:
             return Response(status_code=status, headers=call.headers)
-        return Response(msgspec.json.encode(answer), status, call.headers, JSON)
+        return Response(msgspec.json.encode(result), status, call.headers, JSON)
 
     def _decode_query(self, request: Request) -> object:
-        found: dict[str, Any] = {}
+        parameters: dict[str, Any] = {}
         for name, value in request.query_params.multi_items():
             if name in self._lists:
-                found.setdefault(name, []).append(value)
-            elif name in found:
+                parameters.setdefault(name, []).append(value)
+            elif name in parameters:
                 raise bad_request(f"bad query: {name} is given twice: see /docs")
             else:
-                found[name] = value
+                parameters[name] = value
         try:
-            query = msgspec.convert(found, self._query, strict=False)
+            query = msgspec.convert(parameters, self._query, strict=False)
         except msgspec.ValidationError as error:
             raise bad_request(f"bad query: {error}: see /docs") from error
-        for name in found:  # msgspec takes this word for None
+        for name in parameters:  # msgspec converts the string "null" to None
             if getattr(query, name, "") is None:
                 raise bad_request(f"bad query: {name} is null: omit it")
         return query

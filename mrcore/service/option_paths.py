@@ -1,4 +1,4 @@
-"""Holds the values of options that are paths to the allowed roots, by what the job does with them."""
+"""Restricts path-valued options to the allowed roots, according to how the job uses each path."""
 
 from __future__ import annotations
 
@@ -16,44 +16,45 @@ if TYPE_CHECKING:
     from mrcore.service.settings import Option
 
 
-def values_of(allowed: Allowed, name: str, option: Option, given: str) -> list[str]:
-    """Returns what the command gets for a value: absolute paths without links, or URLs.
+def values_of(allowed: Allowed, name: str, option: Option, value: str) -> list[str]:
+    """Resolves the value of a path option, and returns absolute paths without symlinks, or URLs.
 
     Raises:
         Refusal: a path is not allowed.
-        UsageError: the command could not take it.
+        UsageError: a path cannot be expressed on the command line.
     """
     match option.use:
         case "model":
-            return [_model(allowed, name, given)]
-        case "shipped" if name == "archives" and re.fullmatch(r"#[^#,/]+", given):
-            return [given]  # a file of the job's bundle
+            return [_model(allowed, name, value)]
+        case "shipped" if name == "archives" and re.fullmatch(r"#[^#,/]+", value):
+            return [value]  # a file of the job's bundle
         case "shipped":
-            return [_shipped(allowed, piece) for piece in given.split(",") if piece]
+            return [_shipped(allowed, piece) for piece in value.split(",") if piece]
         case "file written" | "folder written":
-            return [allowed.resolve_output(given)]
-    if not allowed.folders and is_text(name, given, os.path.join("/", given)):  # where the job then runs
-        return [given]
-    path = allowed.resolve(given)
-    return [given if is_text(name, given, path) else path]
+            return [allowed.resolve_output(value)]
+    # Without allowed directories, the job runs in "/".
+    if not allowed.folders and is_text(name, value, os.path.join("/", value)):
+        return [value]
+    path = allowed.resolve(value)
+    return [value if is_text(name, value, path) else path]
 
 
-def _model(allowed: Allowed, name: str, given: str) -> str:
-    """Returns the path of a model. The command would fetch any other name, with the service's token for the Hub."""
-    path = allowed.resolve(given)
+def _model(allowed: Allowed, name: str, value: str) -> str:
+    """Returns the path of a local model. Rejects other names, which would be fetched with the service's Hub token."""
+    path = allowed.resolve(value)
     if is_url(path) or not os.path.exists(path):
-        what = f"not allowed: {name} {given}: no such file, and the service fetches no models"
-        raise Refusal(403, "not_allowed", f"{what}: download it into an allowed folder, and name its path")
+        problem = f"not allowed: {name} {value}: no such file, and the service fetches no models"
+        raise Refusal(403, "not_allowed", f"{problem}: download it into an allowed folder, and name its path")
     return path
 
 
-def _shipped(allowed: Allowed, given: str) -> str:
-    """Returns ``PATH#NAME`` for a file of Hadoop's ``-files``. It keeps its name, even if that is a link's."""
-    path, mark, name = given.rpartition("#")
+def _shipped(allowed: Allowed, value: str) -> str:
+    """Returns ``PATH#NAME`` for an entry of Hadoop's ``-files``. A symlink is resolved but keeps its own name."""
+    path, mark, name = value.rpartition("#")
     if not mark:
-        path = given
-        name = os.path.basename(given.rstrip("/"))
+        path = value
+        name = os.path.basename(value.rstrip("/"))
     resolved = f"{allowed.resolve(path)}#{name}"
     if "," in resolved or "/" in name:
-        raise UsageError(f"cannot ship {given}: its real path has a comma, or its name a slash: rename it")
+        raise UsageError(f"cannot ship {value}: its real path has a comma, or its name a slash: rename it")
     return resolved

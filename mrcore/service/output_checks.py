@@ -21,33 +21,33 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.output_owners import Submitter
 
 
-def check_place(who: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:
-    """Raises Refusal if a submitter may not write at a path without links, or into a dataset.
+def check_place(submitter: Submitter, path: str, kind: Kind | None = None, *, replaces: bool = True) -> None:
+    """Raises Refusal if a submitter may not write to a resolved path or a cluster dataset.
 
     Args:
-        kind: what a stream keeps there; None: it is the output of a job.
-        replaces: whether the submission asks to replace or continue what is there.
+        kind: the kind of data that a stream keeps there, or None for the output of a job.
+        replaces: whether the submission asks to replace or resume the existing data.
     """
-    place = os.fsencode(path)
-    answer = (403, "not_owner") if replaces else (409, "output_exists")
+    location = os.fsencode(path)
+    status_and_code = (403, "not_owner") if replaces else (409, "output_exists")
     try:
-        service_owners().check(place, who)
-        answer = 409, "output_exists"
-        if not place.startswith(DATASET):
-            check_streams(place, kind)
+        service_owners().check(location, submitter)
+        status_and_code = 409, "output_exists"
+        if not location.startswith(DATASET):
+            check_streams(location, kind)
     except OutputExistsError as error:
-        raise Refusal(*answer, str(error)) from error
+        raise Refusal(*status_and_code, str(error)) from error
     except MrcoreError as error:
         raise Refusal(503, "unavailable", str(error)) from error
 
 
 def service_owners() -> Owners:
-    """Returns the table of this service."""
+    """Returns this service's table of output owners."""
     return Owners(os.fsdecode(service_folder()))
 
 
 def recover_owners(note: Callable[[str], None]) -> None:
-    """Makes the table from the records if its file is missing or damaged."""
+    """Rebuilds the table of output owners from the records, if its file is missing or corrupt."""
     owners = service_owners()
     try:
         owners.fill_once(_recorded_places)
@@ -58,16 +58,16 @@ def recover_owners(note: Callable[[str], None]) -> None:
 
 
 def _recorded_places() -> Iterator[tuple[bytes, str]]:
-    """Yields places with their owners: those of streams, and then those of jobs from the newest on."""
+    """Yields (location, owner) for the state and outputs of streams, then for job outputs, newest first."""
     for identity in served_ids():
         order = StreamFolder(identity).order()
         record = record_by_id(identity)
         if order is not None and record is not None:
-            outputs = [one for one in (record.output, *record.output.split(", ")) if os.path.isabs(one)]
+            outputs = [path for path in (record.output, *record.output.split(", ")) if os.path.isabs(path)]
             yield from [(os.fsencode(os.path.realpath(path)), order.owner) for path in (order.state, *outputs)]
     for job in map(job_by_id, sorted(swept_ids(served_folder()), reverse=True)):
-        if job is None or (accepted := order_of(job)) is None or (output := output_of(job)) is None:
+        if job is None or (job_order := order_of(job)) is None or (output := output_of(job)) is None:
             continue
         if job.state == "succeeded" or ("cwd" in job.about and os.path.isdir(os.path.join(output, "_work"))):
-            place = os.fsencode(output)
-            yield place if place.startswith(DATASET) else place_of(place), accepted.owner
+            location = os.fsencode(output)
+            yield location if location.startswith(DATASET) else place_of(location), job_order.owner

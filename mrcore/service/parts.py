@@ -1,4 +1,4 @@
-"""All parts of a running service, for its operations."""
+"""Wires together the components of a running service."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ if TYPE_CHECKING:
 
 
 class Service:
-    """See the module. They are used on the thread of the event loop.
+    """The components of a running service, shared by all request handlers. Must be used on the event loop.
 
     Args:
         folder: the state directory, which this process has locked.
-        note: takes lines for the log.
+        note: writes a line to the log.
 
     Attributes:
         document: the OpenAPI document, as JSON.
-        listeners: how many get server-sent events.
+        listeners: the number of clients that receive server-sent events.
     """
 
     def __init__(self, settings: Settings, folder: str, database: Database, note: Callable[[str], None]) -> None:

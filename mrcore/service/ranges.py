@@ -29,13 +29,13 @@ _RANGE = re.compile(r"bytes=([0-9]{0,19})-([0-9]{0,19})")
 
 
 class Served(NamedTuple):
-    """What is to be sent.
+    """An open file to send as a response.
 
     Attributes:
-        fd: of the file, which the response closes.
-        media_type: of the bytes. None of them is one that a browser would run.
-        tag: tells these bytes from others; empty: they may grow, and have none.
-        name: under which a browser saves them; empty: it shows them.
+        fd: the file's descriptor, which the response closes.
+        media_type: the content type. It is never one that a browser would execute.
+        tag: the ETag, or empty for a file that may still grow.
+        name: the download file name, or empty to show the content in the browser.
     """
 
     fd: int
@@ -45,22 +45,22 @@ class Served(NamedTuple):
 
 
 def file_response(request: Request, served: Served) -> Response:
-    """Returns the response.
+    """Returns a response with the whole file (200), the requested range (206), or Not Modified (304).
 
     Raises:
-        Refusal: the range begins behind the end.
+        Refusal: the range starts at or after the end of the file.
     """
     size = os.fstat(served.fd).st_size
     tag = f'"{served.tag}"'
     headers = {"Accept-Ranges": "bytes"} | ({"ETag": tag} if served.tag else {})
     if served.name:
         headers["Content-Disposition"] = f'attachment; filename="{_ODD.sub("_", served.name)}"'
-    known = [one.strip().removeprefix("W/") for one in request.headers.get("if-none-match", "").split(",")]
-    if served.tag and (tag in known or "*" in known):
+    cached_tags = [one.strip().removeprefix("W/") for one in request.headers.get("if-none-match", "").split(",")]
+    if served.tag and (tag in cached_tags or "*" in cached_tags):
         os.close(served.fd)
         return Response(status_code=304, headers=headers)
-    found = _RANGE.fullmatch(request.headers.get("range", ""))  # several ranges get all bytes, as the RFC allows
-    span = None if found is None or request.headers.get("if-range", tag) != tag else _span(found[1], found[2], size)
+    match = _RANGE.fullmatch(request.headers.get("range", ""))  # several ranges get all bytes, as the RFC allows
+    span = None if match is None or request.headers.get("if-range", tag) != tag else _span(match[1], match[2], size)
     if span is not None:
         if span[0] >= span[1]:
             os.close(served.fd)
@@ -76,13 +76,14 @@ def file_response(request: Request, served: Served) -> Response:
 
 
 def file_of(data: bytes) -> int:
-    """Returns the descriptor of a file without a name that has these bytes."""
+    """Returns the descriptor of an anonymous in-memory file that contains ``data``."""
     with open(memfd_create("answer"), "wb") as file:
         file.write(data)
         return os.dup(file.fileno())
 
 
 def _span(first: str, last: str, size: int) -> tuple[int, int] | None:
+    """Converts the two numbers of a ``Range`` header to (start, stop), or returns None if they are invalid."""
     if not first:
         return (max(0, size - int(last)), size) if last else None
     if last and int(last) < int(first):
@@ -94,12 +95,14 @@ async def _pieces(fd: int, start: int, stop: int) -> AsyncIterator[bytes]:
     while start < stop:
         piece = await asyncio.to_thread(os.pread, fd, min(PIECE_BYTES, stop - start), start)
         if not piece:
-            return  # the file has shrunk. Its reader notices, because bytes are missing.
+            return  # the file was truncated; the client notices the short body
         start += len(piece)
         yield piece
 
 
 class _Closing(StreamingResponse):
+    """A streaming response that closes ``fd`` when it ends."""
+
     fd: int
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:

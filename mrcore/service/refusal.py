@@ -1,4 +1,4 @@
-"""Why the service does not do what a request wants."""
+"""The exception with which the service rejects a request, and constructors for common cases."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ DETAIL_MAX = 2000
 
 
 class Refusal(Exception):
-    """Becomes an answer with ``application/problem+json``.
+    """An error that is sent as an ``application/problem+json`` response.
 
     Args:
-        status: of HTTP.
-        code: a word for programs.
-        detail: one line: what, where, and what to do.
-        headers: for the answer.
+        status: the HTTP status.
+        code: a machine-readable error code.
+        detail: one line that says what is wrong, where, and what to do.
+        headers: extra response headers.
     """
 
     def __init__(self, status: int, code: str, detail: str, headers: dict[str, str] | None = None) -> None:
@@ -30,22 +30,22 @@ class Refusal(Exception):
 
 
 def bad_request(detail: str) -> Refusal:
-    """Returns the refusal of a request that is wrong in itself."""
+    """Returns the 400 error for an invalid request."""
     return Refusal(400, "usage", detail)
 
 
 def no_job(identity: str) -> Refusal:
-    """Returns the refusal of a request for a job that is not there."""
+    """Returns the 404 error for an unknown job."""
     return Refusal(404, "no_job", f"no job {identity}: it was deleted or never existed: see 'mrcore jobs list'")
 
 
 def disk_refusal(error: OSError) -> Refusal:
-    """Returns the refusal of a request for which the service could not use its disk."""
+    """Converts a file system error to a 507 error if the disk is full, otherwise to a 503 error."""
     if error.errno in (errno.ENOSPC, errno.EDQUOT):
         return disk_full()
     return Refusal(503, "unavailable", f"the service cannot use its files: {reason(error)}: tell its admin")
 
 
 def disk_full() -> Refusal:
-    """Returns the refusal of a request for which there is no room."""
+    """Returns the 507 error for a full state directory."""
     return Refusal(507, "disk_full", "no space left: the state directory of the service: tell its admin, and try again")

@@ -1,4 +1,4 @@
-"""Runs the service on a thread of its own: uvicorn, the watch over jobs, and the upkeep, on one event loop."""
+"""Runs the service on its own thread, with uvicorn, job monitoring and maintenance on one event loop."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ if TYPE_CHECKING:
     _Ready = queue.SimpleQueue[asyncio.AbstractEventLoop | None]
 
 CLOSE_S = 2
-"""For requests that are being answered when the service ends."""
+"""The grace period for requests in progress at shutdown."""
 UNREAD_MS = 60_000
-"""The kernel ends a connection whose other end takes nothing for so long."""
+"""``TCP_USER_TIMEOUT``: the kernel closes a connection whose peer accepts no data for this long."""
 
 
 class ListenOptions(NamedTuple):
     """Where the service listens.
 
     Attributes:
-        listen: returns a socket that listens, and the URL at which this machine reaches it.
-        certificate, key: files for TLS; None: it speaks plain HTTP.
+        listen: returns a listening socket, and its URL as seen from this machine.
+        certificate, key: the TLS files, or None for plain HTTP.
     """
 
     listen: Callable[[], tuple[socket.socket, str]]
@@ -53,14 +53,14 @@ class ListenOptions(NamedTuple):
 
 
 class HttpService:
-    """A service that runs. Any thread may call it. Its jobs go on when it is closed.
+    """A running service. It is thread-safe, and its jobs keep running after it is closed.
 
     Attributes:
-        url: see :class:`ListenOptions`.
-        code: lets one browser sign in as the service's own user.
+        url: the service's URL as seen from this machine.
+        code: a one-time code that signs a browser in as the service's own user.
 
     Raises:
-        UsageError: another service has the state directory.
+        UsageError: another service has locked the state directory.
         MrcoreError: its files cannot be used, or it cannot listen.
     """
 
@@ -91,6 +91,7 @@ class HttpService:
             self._stack = stack.pop_all()
 
     def _start(self, listen_options: ListenOptions, listening: socket.socket) -> None:
+        """Starts the server thread and waits until its event loop is ready."""
         # unauthenticated peers could fill the log with warnings
         logging.getLogger("uvicorn.error").setLevel(logging.ERROR)
         self._server = uvicorn.Server(
@@ -117,29 +118,29 @@ class HttpService:
         if (loop := ready.get()) is None:
             raise MrcoreError("the service failed to start: see the lines above")
         self._loop = loop
-        gc.freeze()  # a full collection would go through all that was imported, while a request waits
+        gc.freeze()  # otherwise a full collection would scan all imported objects while a request waits
 
     @property
     def is_alive(self) -> bool:
-        """Whether it works. It ends by itself if its database is damaged or gone, which it has noted."""
+        """Whether the service is working. It logs the cause and stops if its database is corrupt or deleted."""
         return self._thread.is_alive() and not self._is_failing
 
     def close(self) -> None:
-        """Ends it."""
+        """Stops the service and releases its database, socket and state directory."""
         with contextlib.suppress(RuntimeError):  # the loop has ended
             self._loop.call_soon_threadsafe(self._stop.set)
         self._thread.join()
         self._stack.close()
 
-    def _fail(self, why: str) -> None:
+    def _fail(self, cause: str) -> None:
         if not self._is_failing:
             self._is_failing = True
-            self._note(f"the service is stopping: {why}")
+            self._note(f"the service is stopping: {cause}")
 
     def _run(self, listening: socket.socket, ready: _Ready) -> None:
         try:
             asyncio.run(self._serve(listening, ready))
-        except Exception as error:  # a defect of ours: without one of its parts, the service would lie
+        except Exception as error:  # a bug: with a component missing, the service would give wrong answers
             self._fail("".join(traceback.format_exception(error)))
         finally:
             ready.put(None)
@@ -150,14 +151,17 @@ class HttpService:
         await service.streams.restarts.recover()
         async with asyncio.TaskGroup() as group:
             group.create_task(self._server.serve([listening]))
-            chores = [group.create_task(service.watch.run()), group.create_task(service.upkeep.run())]
-            chores += [group.create_task(service.cluster.run()), group.create_task(service.streams.restarts.run())]
+            background_tasks = [group.create_task(service.watch.run()), group.create_task(service.upkeep.run())]
+            background_tasks += [
+                group.create_task(service.cluster.run()),
+                group.create_task(service.streams.restarts.run()),
+            ]
             ready.put(asyncio.get_running_loop())
             await self._stop.wait()
             service.changes.close()
             self._server.should_exit = True
-            for chore in chores:
-                chore.cancel()
+            for task in background_tasks:
+                task.cancel()
 
 
 def _check_tls(listen_options: ListenOptions) -> None:

@@ -1,4 +1,4 @@
-"""How the service is started; see ``mrcore serve --help``."""
+"""The settings of the service; see ``mrcore serve --help``."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ class Option(NamedTuple):
     """An option that a submission may have.
 
     Attributes:
-        flag: as the command takes it; empty: it stands before the inputs, without a name.
+        flag: the command-line flag, or empty for a positional argument before the inputs.
         kind: a ``list`` may be repeated; a ``path`` must be under an allowed root; ``paths`` is both.
-        choices: all of its values; empty: any.
-        is_usual: a form always has a field for it.
-        is_required: a submission must have it, or else the option ``unless``.
-        letter: of its short flag, by which a submission may name it too.
-        use: what a job does with its paths.
+        choices: the allowed values, or empty to allow any.
+        is_usual: whether the submission form always shows a field for it.
+        is_required: whether a submission must have either this option or the option ``unless``.
+        letter: the letter of its short flag, which a submission may use as its name.
+        use: how a job uses its paths.
     """
 
     flag: str
@@ -41,21 +41,21 @@ class Option(NamedTuple):
 
 
 def is_text(name: str, value: str, path: str) -> bool:
-    """Whether the value of an option of kind ``path`` is no path: a schema itself, or a built-in name."""
+    """Returns whether the value of a ``path`` option is an inline schema or a built-in name instead of a path."""
     is_schema = name == "schema" and (" " in value or "\n" in value) and not is_url(value)
     is_word = (name, value) in (("stop-words", "english"), ("avro-schema", "writer"))
     return (is_schema or is_word) and not os.path.lexists(path)
 
 
 class Grammar(NamedTuple):
-    """What the command takes. The command tells this, so that a new verb or option needs no line in the service.
+    """The verbs and options of the command line. The CLI supplies them, so adding one needs no change to the service.
 
     Attributes:
-        verbs: those that can be submitted, and their options by name.
-        check: parses a command line, and returns its inputs, or raises UsageError if it is wrong.
-        streams: as ``verbs``, for streams.
-        fields: those of a submission that each verb takes, such as ``reducers``.
-        corpus_verbs: those that name their output files themselves.
+        verbs: the verbs that can be submitted as jobs, each with its options by name.
+        check: parses a command line and returns its inputs, or raises UsageError if it is invalid.
+        streams: like ``verbs``, for streams.
+        fields: the submission fields that each verb accepts, such as ``reducers``.
+        corpus_verbs: the verbs that choose the names of their output files.
     """
 
     verbs: Mapping[str, Mapping[str, Option]]
@@ -66,23 +66,23 @@ class Grammar(NamedTuple):
 
 
 class Settings(NamedTuple):
-    """See the module.
+    """The configuration of a service.
 
     Attributes:
-        roots: where jobs may read and write: folders without links, and behind them URL prefixes and servers.
-        jobs_dir: has files of jobs that need no bundle; empty: there is none.
-        takes_bundles: whether submitters may send code.
-        cluster: the options with which a command reaches the cluster; empty: jobs run on this machine.
-        running_max, queued_max: jobs.
-        streams_max: how many streams it runs at a time.
-        restarts_max: how often in a row it restarts a stream whose submission does not say.
-        memory: bytes for all jobs that run on this machine.
-        keep_jobs, keep_s: how many jobs that have ended stay in the history, and for how long.
-        hosts: names by which the service may be asked, beside those of loopback.
-        proxies: ``HOST[:PORT]`` of proxies, at which browsers reach it by HTTPS.
+        roots: where jobs may read and write: directories without symlinks, followed by URL prefixes and servers.
+        jobs_dir: a directory of job files that can run without a bundle, or empty for none.
+        takes_bundles: whether submitters may upload code.
+        cluster: the command-line options for connecting to the cluster, or empty to run jobs on this machine.
+        running_max, queued_max: the maximum numbers of running and queued jobs.
+        streams_max: the maximum number of running streams.
+        restarts_max: the default limit on consecutive restarts of a stream.
+        memory: the budget in bytes for all jobs that run on this machine.
+        keep_jobs, keep_s: how many finished jobs stay in the history, and for how long.
+        hosts: the accepted host names, in addition to the loopback names.
+        proxies: ``HOST[:PORT]`` of proxies through which browsers reach the service by HTTPS.
         is_secure: whether browsers reach it by HTTPS.
-        rate: requests a second with which a token may change something.
-        views: each is the folder of a view, or has such folders.
+        rate: the write requests allowed per second and token.
+        views: view directories, or directories that contain them.
     """
 
     grammar: Grammar

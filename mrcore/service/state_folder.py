@@ -1,5 +1,6 @@
-"""The state directory of the service, which one service has at a time. ``docs/reference/formats/service.md`` lists its
-files.
+"""The service's state directory, which one service locks at a time.
+
+``docs/reference/formats/service.md`` lists its files.
 """
 
 from __future__ import annotations
@@ -17,16 +18,16 @@ from mrcore.storage.filesystem.locks import NoLocksError, try_lock
 from mrcore.storage.job_history.history_files import is_locked, make_folders, service_folder
 
 OWNER = "owner"
-"""The token of the user who runs the service. It is in the file ``token``."""
+"""The name of the token of the user who runs the service. Its secret is in the file ``token``."""
 ON_MACHINE = Caller("", "admin", address="this machine")
-_LOCK_TRIES = 10  # whoever tests the lock holds it for a moment
+_LOCK_TRIES = 10  # a process that tests the lock holds it briefly
 
 
 def state_folder() -> str:
-    """Returns the path of the folder, and makes it if it is not there.
+    """Returns the path of the state directory, creating it if needed.
 
     Raises:
-        MrcoreError: it cannot be made.
+        MrcoreError: it cannot be created.
     """
     try:
         make_folders(folder := service_folder())
@@ -36,10 +37,10 @@ def state_folder() -> str:
 
 
 def lock_state(folder: str) -> int:
-    """Locks the folder; returns the descriptor that holds the lock.
+    """Locks the state directory and returns the descriptor that holds the lock.
 
     Raises:
-        UsageError: another service has it, or its file system has no locks.
+        UsageError: another service holds the lock, or the file system does not support locks.
         OSError: it cannot be written.
     """
     fd = os.open(os.path.join(folder, "lock"), os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -55,15 +56,17 @@ def lock_state(folder: str) -> int:
                 undo.pop_all()
                 return fd
             time.sleep(0.02)
-    there = f", at {url}" if (url := _read(folder, "lock")) else ""
-    raise UsageError(f"another service uses this state: {shown(folder)}{there}: use that one, or name another --state")
+    url_hint = f", at {url}" if (url := _read(folder, "lock")) else ""
+    raise UsageError(
+        f"another service uses this state: {shown(folder)}{url_hint}: use that one, or name another --state"
+    )
 
 
 def own_token(db: sqlite3.Connection, folder: str) -> bytes:
-    """Returns the hash of the token of the service's own user. It makes a new one if the file has no valid one."""
-    known = hash_of(_read(folder, "token"))
-    if db.execute("SELECT 1 FROM tokens WHERE hash = ?", (known,)).fetchone() is not None:
-        return known
+    """Returns the hash of the owner's token. Creates a new token if the file ``token`` has no valid one."""
+    stored_hash = hash_of(_read(folder, "token"))
+    if db.execute("SELECT 1 FROM tokens WHERE hash = ?", (stored_hash,)).fetchone() is not None:
+        return stored_hash
     if db.execute("SELECT 1 FROM tokens WHERE name = ?", (OWNER,)).fetchone() is not None:
         revoke_token(db, ON_MACHINE, OWNER)
     secret = make_token(db, ON_MACHINE, NewToken(OWNER, "admin")).token
@@ -79,8 +82,8 @@ def local_service() -> tuple[str, str] | None:
         folder = service_folder()
     except FileNotFoundError:
         return None
-    found = _read(os.fsdecode(folder), "lock"), _read(os.fsdecode(folder), "token")
-    return found if all(found) and is_locked(folder) else None
+    url_and_token = _read(os.fsdecode(folder), "lock"), _read(os.fsdecode(folder), "token")
+    return url_and_token if all(url_and_token) and is_locked(folder) else None
 
 
 def _read(folder: str, name: str) -> str:
