@@ -1,4 +1,4 @@
-"""Notes for commands that take a table as plain text. They succeed, but seldom with the answer that was wanted."""
+"""Warns when a text command reads a table as plain text. That succeeds, but is rarely what the user wanted."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from mrcore.cli.parser import Unstated
 
 
 def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:
-    """Says so if a command for text does not look at the columns of a table, and no option shows that this is meant."""
+    """Prints a note if a text command ignored a table's columns, unless an option shows that this was intended."""
     verb = arguments.verb
     if verb == "sort":
-        is_meant = arguments.key or arguments.field_separator or arguments.check or arguments.merge
-        if not is_meant and not arguments.record_size:
+        is_intended = arguments.key or arguments.field_separator or arguments.check or arguments.merge
+        if not is_intended and not arguments.record_size:
             note(f"{path} is sorted as plain lines, with any header among them: {written([known.SORT], [path])}")
     elif arguments.tokenizer != "whitespace" or not isinstance(getattr(arguments, "of", Unstated()), Unstated):
         return

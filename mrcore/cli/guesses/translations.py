@@ -1,6 +1,6 @@
 """Translates the simplest conditions, aggregates and assignments of Miller and SQL.
 
-Each function returns an empty text unless it understands all of its input.
+Each function returns an empty string unless it can translate all of its input.
 """
 
 from __future__ import annotations
@@ -20,15 +20,18 @@ _FORMATS = {"csv": "csv", "jsonl": "jsonl", "ndjson": "jsonl", "parquet": "parqu
 
 
 def condition_of(word: str) -> str:
-    """Returns comparisons of columns with constants, such as ``$a > 1 && $b < 2``, as a value of ``--where``."""
+    """Translates comparisons such as ``$a > 1 && $b < 2`` to a ``--where`` condition. Returns "" on failure."""
     if not re.fullmatch(rf"{_COMPARISON}( *(&&|\|\|) *{_COMPARISON})*", word):
         return ""
-    # Quoted text is matched too, so that the signs inside it stay as they are.
+    # Quoted strings are matched too, so that operators inside them stay unchanged.
     return re.sub(rf"({_TEXT})| *(&&|\|\|) *|\$", lambda match: match[1] or _CONNECTIVES.get(match[2], ""), word)
 
 
 def aggregates_of(word: str, columns: str = "") -> str:
-    """Returns a list such as ``avg(a),max:b`` as a value of ``--agg``. Bare functions apply to each of ``columns``."""
+    """Translates a list such as ``avg(a),max:b`` to an ``--agg`` value. Returns "" on failure.
+
+    A function without a column applies to each of the comma-separated ``columns``.
+    """
     terms = []
     for term in word.split(","):
         match = re.fullmatch(rf" *(\w+)(?:\((\*|{_NAME})\)|:({_NAME}))? *", term)
@@ -44,7 +47,7 @@ def aggregates_of(word: str, columns: str = "") -> str:
 
 
 def assignment_of(word: str) -> str:
-    """Returns an assignment of arithmetic, such as ``$c = $a * 2``, as a call of a method of datasets."""
+    """Translates an assignment such as ``$c = $a * 2`` to a ``with_columns()`` call. Returns "" on failure."""
     match = re.fullmatch(rf" *\$({_NAME}) *= *({_OPERAND}([-+*/]{_OPERAND})*)", word)
     if match is None or keyword.iskeyword(match[1]) or "$" not in match[2]:
         return ""
@@ -57,11 +60,11 @@ def assignment_of(word: str) -> str:
 
 
 def renaming_of(word: str) -> str:
-    """Returns pairs of names, such as ``old,new``, as a call of a method of datasets."""
+    """Translates name pairs such as ``old,new`` to a ``rename()`` call. Returns "" on failure."""
     if not re.fullmatch(rf"{_NAME},{_NAME}(,{_NAME},{_NAME})*", word):
         return ""
     names = word.split(",")
-    if len(set(names)) < len(names):  # Miller renames one after the other, and rename() all at once
+    if len(set(names)) < len(names):  # Miller renames sequentially, but rename() simultaneously
         return ""
     return f"rename({dict(zip(names[::2], names[1::2], strict=True))})"
 

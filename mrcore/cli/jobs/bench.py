@@ -1,4 +1,4 @@
-"""``mrcore bench``: times a job on the user's own input, beside the user's own commands."""
+"""``mrcore bench``: times a job on the user's input, and compares it with other commands."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ baseline. If the job fails, it is that of the job.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore bench``."""
     parser = add_command(
         verbs,
         "bench [options] (PATH ... | -- COMMAND ...)",
@@ -60,16 +60,21 @@ def add_parser(verbs: Commands) -> None:
     add = parser.group("sweep").add_argument
     add("-j", "--workers", metavar="LIST", help="worker processes, such as 1,2,4 (default: cores)")
     add("--memory", metavar="LIST", help="memory budgets, such as 256MiB,2GiB (default: half of available)")
-    add("--fraction", metavar="LIST", help="shares of the input, such as 0.1,0.5,1 (default: 1)")
+    add("--fraction", metavar="LIST", help="fractions of the input, such as 0.1,0.5,1 (default: 1)")
     add("--cache", metavar="LIST", help="page cache before each run: warm (default), cold, or warm,cold")
     add = parser.group("measurement").add_argument
     add("--repeat", type=int, default=5, metavar="N", help="runs of each setting (default: 5)")
-    add("--touch", default="0", metavar="SIZE", help="memory to touch before each run, to steady a virtual machine")
-    add("--tmp", metavar="DIR", help="for the runs' output and temporary files (default: $TMPDIR or /tmp)")
+    add(
+        "--touch",
+        default="0",
+        metavar="SIZE",
+        help="memory to touch before each run, for stable timings on a virtual machine",
+    )
+    add("--tmp", metavar="DIR", help="directory for the runs' output and temporary files (default: $TMPDIR or /tmp)")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs the benchmark and prints its results. Returns 1 if the report lists failures, otherwise 0."""
     from mrcore.base.notes import note
     from mrcore.bench.sweep import checked_options, run_sweep
     from mrcore.bench.table import by_job, table_of
@@ -97,7 +102,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         progress=lambda text: None if arguments.quiet else note(text),
         warnings=warnings_of(arguments, corpus),
     )
-    with contextlib.suppress(BrokenPipeError):  # which must not turn a failure into a success
+    with contextlib.suppress(BrokenPipeError):  # a closed pipe must not turn a failure into a success
         write_out("\n\n".join("\n".join([job, *table(*table_of(results))]) for job, results in by_job(report).items()))
     if arguments.output is not None and not arguments.quiet:
         note(f"wrote {os.path.join(arguments.output, 'bench.html')} and bench.json")
@@ -109,6 +114,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _list(arguments: argparse.Namespace, name: str, convert: Callable[[str], T]) -> list[T]:
+    """Parses the comma-separated values of the option ``name``. Returns an empty list if it was not given."""
     text = getattr(arguments, name)
     try:
         return [] if text is None else [convert(word) for word in text.split(",")]
@@ -116,9 +122,10 @@ def _list(arguments: argparse.Namespace, name: str, convert: Callable[[str], T])
         raise UsageError(f"invalid --{name}: {text!r}: write numbers with commas between them") from None
 
 
-def _peers(given: list[str]) -> dict[str, str]:
+def _peers(peer_options: list[str]) -> dict[str, str]:
+    """Parses the ``--peer NAME=COMMAND`` options into a dict from name to command."""
     peers: dict[str, str] = {}
-    for number, (name, _, command) in enumerate((text.partition("=") for text in given), 1):
+    for number, (name, _, command) in enumerate((text.partition("=") for text in peer_options), 1):
         if name.split() != [name] or not command.strip():
             raise UsageError(f"invalid --peer number {number}: write NAME=COMMAND, with a name of one word")
         if name in peers:

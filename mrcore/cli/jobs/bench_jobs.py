@@ -1,4 +1,4 @@
-"""Makes the jobs of ``mrcore bench`` from command lines, which the verbs' own parsers check."""
+"""Builds the jobs of ``mrcore bench`` from command lines, which each command's own parser validates."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ from mrcore.formats.discovery.paths import copied_paths, table_paths
 
 _STANDARD = ("wordcount", "dedup", "dedup --near", "quality --rules gopher")
 _STANDARD_ON_TEXT = ("ngrams -n 2", "index")
+# The options that a benchmarked command must not have, each with the remedy for the error message.
 _REFUSED = {
     **dict.fromkeys(("workers", "parallel"), "write -j before --"),
     **dict.fromkeys(("memory", "buffer_size"), "write --memory before --"),
@@ -31,36 +32,42 @@ _REFUSED = {
 
 
 class _Word(str):
-    """A word that can be marked after parsing, since an option's value may have the same text as a path."""
+    """A command-line word that can be marked as an input path after parsing.
+
+    Comparing text would not work, because an option's value may equal a path.
+    """
 
     is_input = False
 
 
 def jobs_of(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
-    """Returns the jobs by name, and their input."""
+    """Returns the jobs to benchmark by name, and their input."""
     paths = [] if arguments.paths == ["-"] else arguments.paths
     if bool(paths) == bool(arguments.job_arguments):
         raise UsageError("bench takes either paths or a command: write 'bench corpus/' or 'bench -- wordcount corpus/'")
     if paths:
         return _standard_jobs(arguments)
     if arguments.field is not None:
-        raise UsageError("--field before -- is for the standard jobs: make it an option of the command")
+        raise UsageError("--field before -- applies only to the standard jobs: pass it to the command after --")
     name, job, parsed = _job_of(arguments.job_arguments)
-    given = vars(parsed)
-    paths_of = table_paths if "format" in given and "field" not in given else copied_paths
+    options = vars(parsed)
+    paths_of = table_paths if "format" in options and "field" not in options else copied_paths
     return {name: job}, Corpus(
-        paths_of([path for path, _ in _operands_of(parsed)], all_files=given.get("all_files", False)),
+        paths_of([path for path, _ in _operands_of(parsed)], all_files=options.get("all_files", False)),
         has_roles=parsed.verb in ("join", "run", "mix"),
-        has_lines=not any(given.get(name) for name in ("record_size", "zero_terminated", "whole_files")),
+        has_lines=not any(options.get(name) for name in ("record_size", "zero_terminated", "whole_files")),
     )
 
 
 def warnings_of(arguments: argparse.Namespace, corpus: Corpus) -> list[str]:
-    """Returns a warning if corpus jobs take lines for documents. They note it themselves, but nobody sees that."""
+    """Returns a warning if the corpus jobs treat each line as a document, or else an empty list.
+
+    The jobs print such a note themselves, but the benchmark hides their output.
+    """
     parsed = parse(arguments.job_arguments or ["dedup"])
     if parsed.verb not in COMMANDS["corpora"] or parsed.verb in ("extract", "shuffle"):
         return []
-    if parsed.whole_files or parsed.format:  # the user has chosen
+    if parsed.whole_files or parsed.format:  # the user chose the format explicitly
         return []
     from mrcore.corpus.sources import documents_in
     from mrcore.plan.nodes import Scan
@@ -74,13 +81,15 @@ def warnings_of(arguments: argparse.Namespace, corpus: Corpus) -> list[str]:
         return []
     if arguments.job_arguments:
         return [
-            f"{parsed.verb} took each line for a document: add --whole-files if each file is one, else --format text"
+            f"{parsed.verb} treated each line as a document: add --whole-files if each file is a document, else "
+            "--format text"
         ]
-    remedy = "if each file is one, run 'mrcore bench -- dedup --whole-files PATH'"
-    return [f"dedup and quality took each line for a document: {remedy}"]
+    remedy = "if each file is a document, run 'mrcore bench -- dedup --whole-files PATH'"
+    return [f"dedup and quality treated each line as a document: {remedy}"]
 
 
 def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpus]:
+    """Returns the default jobs by name, and their input, for a benchmark that was given only paths."""
     first = arguments.paths[0]
     if not os.path.lexists(first) and any(first in verbs for verbs in COMMANDS.values()):
         raise UsageError(f"{first} is a command, not a path: put -- before it")
@@ -92,56 +101,70 @@ def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpu
     return dict(_job_of([*words.split(), *field, *corpus.paths])[:2] for words in commands), corpus
 
 
-def _job_of(given: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
-    """Returns the name, the job and the arguments of a command line. The name has no inputs and no secrets."""
-    words = [_Word(word) for word in given]
+def _job_of(argv: Sequence[str]) -> tuple[str, Job, argparse.Namespace]:
+    """Returns the display name, the job and the parsed arguments for a command line.
+
+    The job is a function that builds the command line of one run. The name omits input paths and secrets.
+    """
+    words = [_Word(word) for word in argv]
     parsed = parse(words)
     _check(parsed, words[0])
     for path in parsed.paths:
         if isinstance(path, _Word):
             path.is_input = True
-    places = [index for index, word in enumerate(words) if word.is_input]
-    if not places:
+    input_indexes = [index for index, word in enumerate(words) if word.is_input]
+    if not input_indexes:
         raise UsageError(f"{words[0]} has no input, and a benchmark cannot read standard input: name a file")
-    others = [word for word in words if not word.is_input]
-    at = places[-1] + 1 - len(places)
+    other_words = [word for word in words if not word.is_input]
+    insert_index = input_indexes[-1] + 1 - len(input_indexes)
     has_output = "-o" in below(parsed.parser)[parsed.verb]._option_string_actions
-    slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # which asks sort for part files
+    slash = "/" if parsed.verb == "sort" and parsed.reducers else ""  # a trailing slash makes sort write part files
     weights = [weight for _, weight in _operands_of(parsed) if weight]
 
     def command(paths: list[str], output: str, setting: Setting) -> list[str]:
-        own = ["--json", "-j", str(setting.workers), *(["-o", output + slash] if has_output else [])]
+        bench_options = ["--json", "-j", str(setting.workers), *(["-o", output + slash] if has_output else [])]
         if setting.memory:
-            own += ["--memory", str(setting.memory)]
+            bench_options += ["--memory", str(setting.memory)]
         if weights:
             paths = [path + weight for path, weight in zip(paths, weights, strict=True)]
-        return [sys.executable, "-P", "-m", "mrcore", others[0], *own, *others[1:at], *paths, *others[at:]]
+        return [
+            sys.executable,
+            "-P",
+            "-m",
+            "mrcore",
+            other_words[0],
+            *bench_options,
+            *other_words[1:insert_index],
+            *paths,
+            *other_words[insert_index:],
+        ]
 
-    hidden = len(getattr(parsed, "job_arguments", ()))
-    public = [*map(without_secrets, others[: len(others) - hidden]), *["..."] * hidden]
-    public[1:1] = [f"...{weight}" for weight in weights]  # a baseline with other weights is of another job
-    return shown(shlex.join(public)), command, parsed
+    hidden_count = len(getattr(parsed, "job_arguments", ()))
+    name_words = [*map(without_secrets, other_words[: len(other_words) - hidden_count]), *["..."] * hidden_count]
+    name_words[1:1] = [f"...{weight}" for weight in weights]  # so that a baseline with other weights does not match
+    return shown(shlex.join(name_words)), command, parsed
 
 
 def _operands_of(parsed: argparse.Namespace) -> list[tuple[str, str]]:
-    """Returns each input path with what follows it, which is ``=WEIGHT`` for the source of a mix."""
+    """Returns a (path, suffix) pair for each input. The suffix is ``=WEIGHT`` for ``mix``, and otherwise empty."""
     if parsed.verb != "mix":
         return [(str(path), "") for path in parsed.paths]
     operands = []
     for operand in parsed.paths:
         path, _, weight = operand.rpartition("=")
         if not path:
-            raise UsageError(f"a source without a weight: {shown(operand)}: write PATH=WEIGHT, as in web/=0.7")
+            raise UsageError(f"source has no weight: {shown(operand)}: write PATH=WEIGHT, as in web/=0.7")
         operands.append((path, f"={weight}"))
     return operands
 
 
 def _check(parsed: argparse.Namespace, verb: str) -> None:
-    given = vars(parsed)
-    if not {"paths", "workers", "memory", "json"} <= given.keys() or "action" in given or verb == "submit":
-        raise UsageError(f"{shown(verb)} runs no batch job here: name a command such as wordcount, sort or run")
-    if given.get("executor", "local") != "local":
+    """Raises UsageError unless the command is a local batch job without options that conflict with benchmarking."""
+    options = vars(parsed)
+    if not {"paths", "workers", "memory", "json"} <= options.keys() or "action" in options or verb == "submit":
+        raise UsageError(f"{shown(verb)} does not run a local batch job: name a command such as wordcount, sort or run")
+    if options.get("executor", "local") != "local":
         raise UsageError(f"a benchmark measures only this machine: remove --executor {parsed.executor} and its options")
     for name, remedy in _REFUSED.items():
-        if given.get(name) is not None and given[name] is not False:
+        if options.get(name) is not None and options[name] is not False:
             raise UsageError(f"the job of a benchmark cannot have --{name.replace('_', '-')}: {remedy}")

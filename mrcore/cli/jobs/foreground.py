@@ -1,4 +1,4 @@
-"""Runs a job in the foreground, and tells its user on standard error what happens before, while and after it runs."""
+"""Runs a job in the foreground, and reports its progress and outcome on standard error."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     R = TypeVar("R", bound=Ended)
 
-LONG_S = 2.0  # a job that takes longer ends with a closing line
+LONG_S = 2.0  # a summary line is printed after a job that takes longer than this
 
 
 def attend(
@@ -40,13 +40,9 @@ def attend(
     *,
     may_log: bool = False,
 ) -> R:
-    """Runs a job with its progress line, if one is wanted. After a long job, says where the output is.
+    """Runs a job, with a progress line if enabled, and returns its result.
 
-    Args:
-        inputs: the paths that the job reads.
-        sink: where its result goes.
-        work: runs the job.
-        may_log: whether user functions run in the job, and may print messages.
+    After a long job, prints where the output is. Also reports skipped records.
     """
     from mrcore.runtime.job_control import JobControl
     from mrcore.runtime.sinks.single import DescriptorSink
@@ -54,18 +50,19 @@ def attend(
     reads_terminal = ("-" in inputs or b"-" in inputs) and os.isatty(0)
     if reads_terminal and not arguments.quiet:
         write_note("mrcore: reading standard input (end with Ctrl-D)")
-    shows = _shows_progress(arguments, reads_terminal=reads_terminal)
+    shows_progress = _shows_progress(arguments, reads_terminal=reads_terminal)
     start = time.monotonic()
     control = JobControl()
     control.command = arguments.command
     control.record = getattr(arguments, "record", None)
-    may_wait = getattr(arguments, "executor", "local") != "local" and not arguments.quiet  # and then says why
-    if not (shows or may_log or may_wait):
+    # A cluster job may have to wait, and the display shows why.
+    may_wait = getattr(arguments, "executor", "local") != "local" and not arguments.quiet
+    if not (shows_progress or may_log or may_wait):
         result = work(control)
     else:
         from mrcore.runtime.display import Display
 
-        with Display(control, sys.stderr if shows else None) as display:
+        with Display(control, sys.stderr if shows_progress else None) as display:
             if isinstance(sink, DescriptorSink):
                 sink.announce = display.settle
             result = work(control)
@@ -74,13 +71,13 @@ def attend(
         remark = fallback_remark(result.used) if result.used.get("records_fallback") else ""
         write_note(closing_line(arguments.output, result.counters, seconds) + remark)
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
-        what = "1 record was" if skipped == 1 else f"{skipped:,} records were"
-        write_note(f"mrcore: {what} skipped: {_list_of(arguments)}")
+        subject = "1 record was" if skipped == 1 else f"{skipped:,} records were"
+        write_note(f"mrcore: {subject} skipped: {_list_of(arguments)}")
     return result
 
 
 def _list_of(arguments: argparse.Namespace) -> str:
-    """Returns where the user finds which records were left out."""
+    """Returns a hint on where to find the list of skipped records."""
     if arguments.skipped is not None:
         return f"see {shown(arguments.skipped)}"
     if arguments.output is None or getattr(arguments, "single", True):
@@ -90,20 +87,25 @@ def _list_of(arguments: argparse.Namespace) -> str:
 
 def _shows_progress(arguments: argparse.Namespace, *, reads_terminal: bool) -> bool:
     """Whether to show a progress line. By default there is none while the user types the input."""
-    wanted = arguments.progress
-    return not (wanted == "off" or arguments.quiet or (wanted == "auto" and (reads_terminal or not os.isatty(2))))
+    mode = arguments.progress
+    return not (mode == "off" or arguments.quiet or (mode == "auto" and (reads_terminal or not os.isatty(2))))
 
 
 def closing_line(output: str, counters: Mapping[str, int], seconds: float) -> str:
-    """Returns a line that says where the output is, and how large."""
-    took = f"{seconds:.1f} s" if seconds < 60 else f"{int(seconds) // 60} min {int(seconds) % 60:02d} s"
+    """Returns a summary line with the output's path, its size in records and bytes, and the elapsed time."""
+    elapsed = f"{seconds:.1f} s" if seconds < 60 else f"{int(seconds) // 60} min {int(seconds) % 60:02d} s"
     records = counters["records_out"]
     size = counters["bytes_out"]
-    return f"mrcore: {shown(output)}: {records:,} {'record' if records == 1 else 'records'}, {size:,} bytes, in {took}"
+    return (
+        f"mrcore: {shown(output)}: {records:,} {'record' if records == 1 else 'records'}, {size:,} bytes, in {elapsed}"
+    )
 
 
 def fallback_remark(used: Mapping[str, int]) -> str:
-    """Returns the end of a summary, which says how translated functions fared; empty if the job had none."""
+    """Returns a summary suffix that counts the records that ran natively and those that fell back to Python.
+
+    Returns "" if the job had no user functions that were translated to native code.
+    """
     if "records_fallback" not in used:
         return ""
     return f"; {used['records_translated']:,} records ran translated, {used['records_fallback']:,} fell back to Python"

@@ -1,4 +1,4 @@
-"""Runs what a verb computes, as its options say: prints the plan, or runs the job and reports on it."""
+"""Connects a command's plan to its output, then runs it and prints a report, or prints the plan for a dry run."""
 
 from __future__ import annotations
 
@@ -29,12 +29,13 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
     from mrcore.runtime.sinks.names import Target
 
-_TEXT_OPTIONS = {"--encoding", "--errors"}  # that text has in common with CSV
-_KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}  # of the verbs whose pairs can be rows
+_TEXT_OPTIONS = {"--encoding", "--errors"}  # CSV options that also apply to plain text
+# The name of the key column when counts are written as rows.
+_KEY_COLUMNS = {"wordcount": "word", "top": "word", "ngrams": "ngram"}
 
 
 def text_of(arguments: argparse.Namespace) -> Node:
-    """Returns the plan node that reads the lines of the verb's input."""
+    """Returns the plan node that reads the command's input, files or Kafka topics, as lines of text."""
     if names_server(*arguments.paths):
         from mrcore.cli.servers.datasets import text_of_topics
 
@@ -43,7 +44,7 @@ def text_of(arguments: argparse.Namespace) -> Node:
 
 
 def text_of_files(arguments: argparse.Namespace) -> Scan:
-    """Does the same for an input that is no topic."""
+    """Returns the plan node that reads text from the input files: their lines, or the column ``--field``."""
     from mrcore.cli.arguments.row_options import column_of, csv_options_in
 
     if arguments.field is not None:
@@ -56,16 +57,16 @@ def text_of_files(arguments: argparse.Namespace) -> Scan:
 
 
 def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs a verb that uses only native code, and returns the exit status.
+    """Runs a command that uses only native code, and returns the exit status.
 
     Args:
-        elements: what the verb computes: pairs, the largest pairs, or a number.
+        elements: the plan node of the result, such as pairs, the top pairs, or a single number.
     """
     settle_output(arguments)
     is_short = isinstance(elements, Size | Sort)
     if arguments.json and arguments.output is None and not is_short:
-        inside = ", or --top K to include the result in the report" if "min_count" in arguments else ""
-        raise UsageError(f"--json requires an output path: add -o PATH{inside}")
+        top_hint = ", or --top K to include the result in the report" if "min_count" in arguments else ""
+        raise UsageError(f"--json requires an output path: add -o PATH{top_hint}")
     check_streams(arguments, closed)
     if arguments.output is None or arguments.json or arguments.dry_run:
         check_open()
@@ -80,10 +81,10 @@ def run_native(elements: Node, arguments: argparse.Namespace, closed: set[int]) 
 def sink_and_graph(
     elements: Node, arguments: argparse.Namespace, stdout: int = 1, name: str = "", end: DatasetSink | None = None
 ) -> tuple[Sink | None, StageGraph]:
-    """Returns where the elements go, and the stages that bring them there.
+    """Returns the sink for ``elements``, and the stage graph that writes to it.
 
     Args:
-        end: an end that the user's code has made of them.
+        end: the sink that the user's code has already attached to ``elements``, if any.
     """
     if end is None and not names_server(arguments.output):
         sink = sink_of(arguments, stdout)
@@ -91,17 +92,20 @@ def sink_and_graph(
     from mrcore.plan.physical.lower import job_graph
 
     end = end or _server_end(elements, arguments)
-    arguments.single = True  # there is no folder for a list of skipped records
+    arguments.single = True  # there is no output directory for a list of skipped records
     return end.place(), job_graph(end.end, options_of(arguments), name)
 
 
 def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
+    """Returns the sink that writes ``elements`` as rows to the Kafka topic or PostgreSQL table named by ``-o``."""
     from mrcore.cli.servers.datasets import server_sink
     from mrcore.dataflow.dataset import Dataset
     from mrcore.engine.functions.count_rows import CountRow
 
     if isinstance(elements, Size):
-        raise UsageError(f"a single number is no table: {shown(arguments.output)}: add --values, or remove -o")
+        raise UsageError(
+            f"cannot write a single number as a table: {shown(arguments.output)}: add --values, or remove -o"
+        )
     if arguments.verb == "distinct":
         elements = _rows_of_values(elements, arguments)
     elif arguments.verb in _KEY_COLUMNS:
@@ -110,7 +114,7 @@ def _server_end(elements: Node, arguments: argparse.Namespace) -> DatasetSink:
 
 
 def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, name: str = "") -> StageGraph:
-    """Returns the stages that bring the elements to the sink or, if there is none, into the report."""
+    """Returns the stage graph that writes ``elements`` to ``sink``, or collects them for the report without one."""
     from mrcore.plan.physical.lower import job_graph
 
     options = options_of(arguments)
@@ -118,6 +122,7 @@ def graph_for(elements: Node, arguments: argparse.Namespace, sink: Sink | None, 
 
 
 def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) -> End:
+    """Returns the final plan node, which writes ``elements`` in the requested format, or collects them."""
     from mrcore.plan.properties import columns_of
     from mrcore.plan.writes import write_of
 
@@ -129,8 +134,8 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
         return Collect(elements)
     target: Target = arguments.target
     form = arguments.to
-    by = tuple(getattr(arguments, "partition_by", ()))
-    if by and sink.ordered:
+    partition_columns = tuple(getattr(arguments, "partition_by", ()))
+    if partition_columns and sink.ordered:
         raise UsageError("--partition-by requires an output directory: use -o DIR without --single")
     if arguments.verb == "distinct":
         elements, form = _of_values(elements, arguments, target)
@@ -139,7 +144,7 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
     columns = columns_of(elements)
     if columns is not None:
         form = "tabs" if form == "tsv" else form or target.format or "csv"
-    text = target.text_options(form, escape_formulas=arguments.escape_formulas)
+    text_options = target.text_options(form, escape_formulas=arguments.escape_formulas)
     if form in COLUMNAR:
         refuse_terminal(sink, COLUMNAR[form].title)
     return write_of(
@@ -148,20 +153,21 @@ def _end_of(elements: Node, arguments: argparse.Namespace, sink: Sink | None) ->
         columns or (),
         single=sink.ordered,
         reducers=arguments.reducers,
-        by=by,
-        text=text,
+        by=partition_columns,
+        text=text_options,
         plain_types=arguments.plain_types,
     )
 
 
 def _of_values(values: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
-    """Returns what is written of distinct values, and its format: lines, unless a format of rows is asked for."""
+    """Returns the plan node and the format for writing distinct values: lines, unless a table format is requested."""
     if not (form := arguments.to or target.format):
         return values, "text"
     return _rows_of_values(values, arguments), form
 
 
 def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
+    """Returns a plan node that turns each distinct value into a row with one string column."""
     from mrcore.engine.functions.row_makers import Named
     from mrcore.formats.row_form import Column
 
@@ -170,30 +176,30 @@ def _rows_of_values(values: Node, arguments: argparse.Namespace) -> Node:
 
 
 def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tuple[Node, str]:
-    """Returns what is written of pairs, and its format. Counts become rows if a format of rows is asked for."""
-    key = _KEY_COLUMNS.get(arguments.verb)
-    form = arguments.to or (target.format if key and target.format in COLUMNAR else "")
+    """Returns the plan node and the format for writing pairs. Counts become rows if a table format is requested."""
+    key_column = _KEY_COLUMNS.get(arguments.verb)
+    form = arguments.to or (target.format if key_column and target.format in COLUMNAR else "")
     if not form:
-        other = "--to jsonl" if key is None else "--to " + target.format
-        target.check_pairs(f"choose with --to tsv or {other}")
-    if form in ("", "tsv") or (key is None and form == "jsonl"):
+        alternative = "--to jsonl" if key_column is None else "--to " + target.format
+        target.check_pairs(f"choose with --to tsv or {alternative}")
+    if form in ("", "tsv") or (key_column is None and form == "jsonl"):
         return pairs, form or "tsv"
-    if key is None:
+    if key_column is None:
         remedy = "write --to tsv or --to jsonl"
         if arguments.verb == "run":
             remedy += ", or return rows by calling named()"
         raise UsageError(f"--to {form} requires rows, but the result is pairs: {remedy}")
     from mrcore.engine.functions.count_rows import CountRow
 
-    return Apply(pairs, "map", CountRow(key)), form
+    return Apply(pairs, "map", CountRow(key_column)), form
 
 
-def refuse_terminal(sink: Sink, what: str) -> None:
+def refuse_terminal(sink: Sink, description: str) -> None:
     """Raises ``UsageError`` if binary output would go to a terminal."""
     from mrcore.runtime.sinks.single import DescriptorSink
 
     if isinstance(sink, DescriptorSink) and os.isatty(sink.fd):
-        raise UsageError(f"{what} is binary, and standard output is a terminal: name a file with -o")
+        raise UsageError(f"{description} is binary, and standard output is a terminal: name a file with -o")
 
 
 def perform(
@@ -205,11 +211,11 @@ def perform(
     may_log: bool = False,
     report_sink: Sink | None = None,
 ) -> JobResult:
-    """Runs a graph in the foreground.
+    """Runs a stage graph in the foreground and returns its result.
 
     Args:
-        may_log: user functions run in it, and may print messages.
-        report_sink: for the reports of a corpus job, if they do not go to ``sink``.
+        may_log: whether the job has user functions, which may print messages.
+        report_sink: the sink for the reports of a corpus job, if they do not go to ``sink``.
     """
     from mrcore.cli.jobs.foreground import LONG_S, attend
     from mrcore.runtime.driver import run_graph
@@ -224,7 +230,7 @@ def perform(
 
 
 def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, result: JobResult | None) -> None:
-    """Prints what the options ask for. Without a result, prints the plan."""
+    """Prints the ``--json`` report and the ``-v`` statistics if requested, or the plan if ``result`` is None."""
     if result is None:
         from mrcore.plan.physical.estimate import show_sizing
         from mrcore.plan.physical.sizing import size_graph
@@ -247,16 +253,17 @@ def report(graph: StageGraph, options: Options, arguments: argparse.Namespace, r
 
 
 def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
-    """Returns where the result goes: by default to the descriptor ``stdout``. None: into the report.
+    """Returns the sink for ``-o``, or for the descriptor ``stdout`` without ``-o``.
 
-    It sets ``arguments.target``, and ``arguments.single`` if the name of the output says so.
+    Returns None if the result goes into the ``--json`` report. Sets ``arguments.target``, and ``arguments.single`` if
+    the output's name implies a single file.
     """
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
     path = os.fsencode(arguments.output or "")
     single = getattr(arguments, "single", True)
     resume = getattr(arguments, "resume", False)
-    spelling = COMMAND if "resume" in arguments else COMMAND._replace(single="")  # some verbs write no parts
+    spelling = COMMAND if "resume" in arguments else COMMAND._replace(single="")  # some commands never write part files
     target = target_of(
         path,
         spelling,
@@ -290,11 +297,12 @@ def sink_of(arguments: argparse.Namespace, stdout: int = 1) -> Sink | None:
 
 
 def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobResult) -> None:
+    """Prints the job report for ``--json``."""
     from mrcore.cli.printing.json_output import json_of_paths, write_json
     from mrcore.plan.physical.describe import describe
 
     sizing = result.plan
-    about: dict[str, object] = {
+    document: dict[str, object] = {
         "job": describe(graph),
         "workers": sizing.workers,
         "counters": result.counters,
@@ -305,17 +313,18 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
         "was_complete": result.was_complete,
     }
     if "network_to_driver" in result.used:
-        about["network"] = {way: result.used[f"network_{way}"] for way in ("between_workers", "to_driver")}
+        document["network"] = {route: result.used[f"network_{route}"] for route in ("between_workers", "to_driver")}
     if "records_fallback" in result.used:
-        about["translation"] = {name: result.used[name] for name in ("records_translated", "records_fallback")}
+        document["translation"] = {name: result.used[name] for name in ("records_translated", "records_fallback")}
     if result.number is not None:
-        about["result"] = result.number
+        document["result"] = result.number
     elif arguments.output is None:
-        about["result"] = result.elements
-    write_json(about)
+        document["result"] = result.elements
+    write_json(document)
 
 
 def _say(result: JobResult, tokens: str) -> None:
+    """Prints the one-line job statistics for ``-v``. ``tokens`` is the unit to show: "words" or "records"."""
     from mrcore.cli.jobs.foreground import fallback_remark
 
     if result.was_complete:
@@ -323,7 +332,7 @@ def _say(result: JobResult, tokens: str) -> None:
         return
     counters = result.counters
     seconds = result.seconds
-    what = f"{counters['tokens']:,} {tokens}" if "tokens" in counters else f"{counters['records_in']:,} records"
+    input_count = f"{counters['tokens']:,} {tokens}" if "tokens" in counters else f"{counters['records_in']:,} records"
     rate = counters["bytes_in"] / 1e6 / max(seconds["total"], 1e-9)
     phases = [name for name in seconds if name not in ("plan", "map", "reduce", "commit", "total")] or ["map", "reduce"]
     times = ", ".join([f"{name} {seconds.get(name, 0):.3f}" for name in phases])
@@ -331,7 +340,7 @@ def _say(result: JobResult, tokens: str) -> None:
     if "network_to_driver" in result.used:
         network = f", {result.used['network_between_workers']:,} bytes between workers"
     write_note(
-        f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
+        f"mrcore: {input_count}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
         f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
         f"{result.used['tmp_peak']:,} bytes of intermediate files{network}{fallback_remark(result.used)}"
     )

@@ -1,7 +1,7 @@
-"""``mrcore jobs``: lists the jobs that ran or run, shows what one of them did and printed, and stops jobs.
+"""``mrcore jobs``: lists past and running jobs, shows their details and logs, and cancels them.
 
-It reads the records of :mod:`mrcore.storage.job_history.history`. All of it works while a job runs, and after a crash.
-With ``--server``, :mod:`mrcore.cli.jobs.jobs_served` asks a service instead.
+It reads the records of :mod:`mrcore.storage.job_history.history`, which also works while a job runs and after a crash.
+With ``--server``, :mod:`mrcore.cli.jobs.jobs_served` queries a service instead.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import JobSummary, StoredJob
 
 _STATES = ("queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached")
-# jobs in a plain list on a terminal; and otherwise
+# The defaults of --limit: first for an unfiltered list on a terminal, then for all other cases.
 LATEST = 20
 LISTED = 200
 WAIT_S = 5.0
@@ -46,27 +46,29 @@ output outside tasks is included unless --task or --failed is given.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore jobs`` and its subcommands."""
     actions = add_command(verbs, "jobs COMMAND ...", "list, inspect and cancel jobs", notes=_HISTORY).add_commands()
-    lists = add_command(
+    list_parser = add_command(
         actions,
         "list [options]",
         "list the latest jobs, newest last",
         "mrcore jobs list\nmrcore jobs list --state failed",
         f"{_LIST}\n{_HISTORY}",
     )
-    lists.set_defaults(run=run_list)
-    lists.add_argument(
+    list_parser.set_defaults(run=run_list)
+    list_parser.add_argument(
         "--limit",
         type=int,
         metavar="N",
         help=f"list the newest N jobs (default: {LISTED}; {LATEST} in a table on a terminal, without a filter)",
     )
-    lists.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
-    lists.add_argument("--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words")
+    list_parser.add_argument("--state", choices=_STATES, metavar="STATE", help="only jobs in this state")
+    list_parser.add_argument(
+        "--search", metavar="WORDS", help="only jobs whose ID, name or paths contain all these words"
+    )
     show = add_command(actions, "show [options] JOB", "show a job's tasks and counters", "mrcore jobs show last")
     show.set_defaults(run=run_show)
-    for action in (lists, show):
+    for action in (list_parser, show):
         action.add_argument("--json", action="store_true", help="print JSON")
     examples = "mrcore jobs logs last --failed\nmrcore jobs logs last --task map/0"
     logs = add_command(actions, "logs [options] JOB", "print the logs of a job's tasks", examples, _LOGS)
@@ -90,16 +92,18 @@ def add_parser(verbs: Commands) -> None:
     resume.set_defaults(run=_run_served)
     for action in (show, logs, cancel, watch, output, resume):
         action.add_argument("job", metavar="JOB", help="a job ID, a prefix of it or of its last part, or 'last'")
-    for action in (lists, show, logs, cancel, watch, output, resume):
+    for action in (list_parser, show, logs, cancel, watch, output, resume):
         action.set_defaults(run=_here_or_served(action.get_default("run")))
         action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")
         action.add_argument("--token-file", metavar="FILE", help="file with a service token")
         add_verbose(action)
 
 
-def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
+def _here_or_served(run_local: Callable[[argparse.Namespace, set[int]], int]) -> Callable[..., int]:
+    """Returns a handler that validates the shared options, then calls ``run_local`` or queries a service."""
+
     def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-        if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also refuses NaN
+        if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also rejects NaN
             raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
         if getattr(arguments, "limit", 1) is None:
             is_plain = os.isatty(1) and not (arguments.state or arguments.search or arguments.json)
@@ -108,17 +112,17 @@ def _here_or_served(here: Callable[[argparse.Namespace, set[int]], int]) -> Call
             raise UsageError(f"--limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
         is_served = arguments.server or os.environ.get("MRCORE_SERVER") or needs_service
-        return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else here)(arguments, closed)
+        return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else run_local)(arguments, closed)
 
     return run
 
 
-def _may_wait(identity: str) -> bool:
-    """Whether this is a whole ID without a record, and the user runs a service, in whose queue the job may be."""
+def _may_wait(job_id: str) -> bool:
+    """Whether the job may be queued in a local service: one is running, and the full ID has no record yet."""
     from mrcore.storage.job_history.history_files import ID
     from mrcore.storage.job_history.history_reader import job_by_id
 
-    if not ID.fullmatch(identity) or job_by_id(identity) is not None:
+    if not ID.fullmatch(job_id) or job_by_id(job_id) is not None:
         return False
     from mrcore.service.state_folder import local_service
 
@@ -133,7 +137,7 @@ def _run_served(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_watch(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Shows how far a job is until it ends."""
+    """Shows a job's progress until it ends."""
     from mrcore.cli.jobs.jobs_local import watch
     from mrcore.storage.job_history.history_reader import find_job
 
@@ -183,23 +187,23 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints what is known of a job."""
+    """Prints the details of a job, as text or JSON."""
     from mrcore.cli.jobs.jobs_show import describe, show_lines
     from mrcore.storage.job_history.history_reader import find_job
 
     check_open()
-    about = describe(find_job(arguments.job))
+    details = describe(find_job(arguments.job))
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
 
-        write_json(about)
+        write_json(details)
     else:
-        write_out(*show_lines(about))
+        write_out(*show_lines(details))
     return 0
 
 
 def run_logs(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints what tasks printed."""
+    """Prints the logs of a job's tasks."""
     from mrcore.cli.jobs.jobs_logs import print_logs
     from mrcore.storage.job_history.history_reader import find_job
 
@@ -209,7 +213,7 @@ def run_logs(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Asks a job to end and waits for it. Returns 1 if it still runs."""
+    """Cancels a job and waits for it to end. Returns 1 if it is still running after ``--wait``, otherwise 0."""
     from mrcore.storage.job_history.history import DETACHED
     from mrcore.storage.job_history.history_reader import RUNNING, find_job
 
@@ -230,7 +234,7 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _cancel_detached(job: StoredJob) -> int:
-    """Ends a job that was left to a cluster."""
+    """Cancels a detached job, by contacting the cluster that runs it."""
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.opening import end_job
     from mrcore.plan.options import ClusterPlace
@@ -256,16 +260,17 @@ _ENDED = {
 
 
 def _listed(job: JobSummary) -> Listed:
+    """Converts a job summary to a row of ``mrcore jobs list``."""
     from mrcore.cli.jobs.jobs_list import Listed
     from mrcore.storage.job_history.history_reader import job_by_id, text_of
 
-    about = record.about if (record := job_by_id(job.id)) else {}
-    paths, words = (
-        list(map(text_of, found)) if isinstance(found := about.get(key), list) else [] for key in ("paths", "argv")
+    metadata = record.about if (record := job_by_id(job.id)) else {}
+    paths, argv = (
+        list(map(text_of, value)) if isinstance(value := metadata.get(key), list) else [] for key in ("paths", "argv")
     )
-    what = f"{text_of(about.get('verb'))} {text_of(about.get('name'))}".strip() or "?"
-    if words[:1] == ["mrcore"] and words[1:2] in (["aggregate"], ["convert"], ["distinct"], ["join"]):
-        what = words[1]  # the record calls a job of several stages "run"
+    name = f"{text_of(metadata.get('verb'))} {text_of(metadata.get('name'))}".strip() or "?"
+    if argv[:1] == ["mrcore"] and argv[1:2] in (["aggregate"], ["convert"], ["distinct"], ["join"]):
+        name = argv[1]  # the record names every multi-stage job "run"
     progress = f" {progress_text(job.tasks)}" if job.state == "running" and job.tasks else ""
-    files = count if type(count := about.get("inputs")) is int else 0
-    return Listed((job.id, job.state + progress, clock(job.elapsed_s), what), paths, job.output, files)
+    file_count = count if type(count := metadata.get("inputs")) is int else 0
+    return Listed((job.id, job.state + progress, clock(job.elapsed_s), name), paths, job.output, file_count)

@@ -14,21 +14,21 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-WHAT_MIN = 10  # cells, to which a narrow terminal shortens the name of a job
+WHAT_MIN = 10  # the minimum width to which a job's name is truncated on a narrow terminal
 _COLOURS = {"succeeded": GREEN, "running": None, "failed": RED, "crashed": RED}
 
 
 class Listed(NamedTuple):
-    """A job in the table."""
+    """One row of the job list."""
 
     cells: tuple[str, ...]  # its ID, its state and further columns; the last one is its name
     inputs: Sequence[str]
     output: str
-    files: int = 0  # that it reads; 0: unknown
+    files: int = 0  # the number of input files, or 0 if unknown
 
 
 def print_jobs(head: Sequence[str], jobs: Sequence[Listed]) -> None:
-    """Prints a line for each job. If a terminal is too narrow, names and folders make room for the inputs."""
+    """Prints a line for each job. On a narrow terminal, shortens job names and directories so that the inputs fit."""
     width = terminal_width()
     lines = _lines(head, jobs, None)
     if width is not None and (excess := max(map(len, lines)) - width) > 0:
@@ -38,26 +38,28 @@ def print_jobs(head: Sequence[str], jobs: Sequence[Listed]) -> None:
     write_out(first, *map(_coloured, rest, jobs), is_raw=True)
 
 
-def _lines(head: Sequence[str], jobs: Sequence[Listed], what_max: int | None) -> list[str]:
+def _lines(headers: Sequence[str], jobs: Sequence[Listed], name_width: int | None) -> list[str]:
+    """Returns the lines of the job table. If ``name_width`` is given, truncates names to it and shortens paths."""
     rows = []
     for job in jobs:
-        *cells, what = map(printable, job.cells)
-        words = [path if what_max is None else _last_part(path) for path in job.inputs]
+        *cells, name = map(printable, job.cells)
+        words = [path if name_width is None else _last_part(path) for path in job.inputs]
         if job.files > len(words):
             words.append(f"({job.files:,} files)")
         if job.output:
             words += ["-o", job.output]
-        rows.append([*cells, cut(what, what_max or 2 * len(what)), printable(" ".join(words))])
-    return table([*head, "INPUTS"], rows)
+        rows.append([*cells, cut(name, name_width or 2 * len(name)), printable(" ".join(words))])
+    return table([*headers, "INPUTS"], rows)
 
 
 def _last_part(path: str) -> str:
-    folder = os.path.dirname(path.rstrip("/"))
-    return f"...{path[len(folder) :]}" if len(folder) > WHAT_MIN else path
+    """Returns ``path`` with a long directory prefix replaced by ``...``."""
+    directory = os.path.dirname(path.rstrip("/"))
+    return f"...{path[len(directory) :]}" if len(directory) > WHAT_MIN else path
 
 
 def _coloured(line: str, job: Listed) -> str:
-    """Returns a line with its state in colour, if colour is wanted."""
+    """Returns a line with the job's state in colour, if colour is enabled."""
     state = job.cells[1].partition(" ")[0]
-    identity, found, rest = line.partition(f"  {state}")
-    return f"{identity}  {painted(state, _COLOURS.get(state, YELLOW))}{rest}" if found else line
+    job_id, separator, rest = line.partition(f"  {state}")
+    return f"{job_id}  {painted(state, _COLOURS.get(state, YELLOW))}{rest}" if separator else line

@@ -27,7 +27,7 @@ LOOK_S = 0.2
 
 
 def watch(record: StoredJob) -> None:
-    """Shows how far a job is until it ends, and raises its error."""
+    """Shows a job's progress until it ends. Raises the job's error unless it succeeded."""
 
     def states() -> Iterator[Job]:
         while (job := job_of(StoredJob(record.id, record.folder))).state == RUNNING:
@@ -44,9 +44,9 @@ def print_output(record: StoredJob) -> None:
     """Prints the parts of a job's output, one after the other."""
     if (state := record.state) != "succeeded":
         raise UsageError(f"no output: job {record.id} is {state}: only a successful job has output")
-    named = output_of(record)
-    path = os.path.join(record.folder, RESULT.encode()) if named is None else os.fsencode(named)
-    if named is None and not os.path.exists(path):
+    output_path = output_of(record)
+    path = os.path.join(record.folder, RESULT.encode()) if output_path is None else os.fsencode(output_path)
+    if output_path is None and not os.path.exists(path):
         raise UsageError(f"no output was kept: job {record.id} wrote to standard output: run it again with -o")
     if is_url(path):
         _print_objects(path)
@@ -59,11 +59,12 @@ def print_output(record: StoredJob) -> None:
 
 
 def _print_objects(url: bytes) -> None:
+    """Prints a job's output from an object store: the parts in its manifest, or else the single object at ``url``."""
     from mrcore.storage.stores.access import read_small
 
     manifest = object_at(os.path.join(url, b"_manifest.json"))
     parts = None if manifest is None else parse_parts(read_small(manifest, BYTES_MAX))
     for file in [url] if parts is None else [os.path.join(url, part.file.encode()) for part in parts]:
-        if (found := object_at(file)) is None:
+        if (stored_object := object_at(file)) is None:
             raise InputError(f"the output is gone: {shown(file)}: add the job's --store, or run the job again")
-        write_pieces(pieces_of(found))
+        write_pieces(pieces_of(stored_object))

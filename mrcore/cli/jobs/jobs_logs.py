@@ -1,10 +1,10 @@
-"""Prints the output of tasks for ``mrcore jobs logs``: the bytes of the workers' logs, divided by attempt.
+"""Prints the workers' logs for ``mrcore jobs logs``, split into one section per attempt.
 
-The end of an attempt says where its part of the worker's log begins and stops. An attempt without such an end still
-runs, or its worker died. Its part is everything between the attempt before it on that worker and the next one.
+An attempt's end event records its byte range in the worker's log. An attempt without that event is still running, or
+its worker died. Its section is everything between the previous and the next attempt on that worker.
 
-Parts are in the order in which attempts began, on all workers. So a map task stands before the reduce tasks that need
-it.
+Sections are ordered by the start time of their attempts, across all workers. A map task therefore appears before the
+reduce tasks that depend on it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ FAILED = ("failed", "lost", "unknown")
 
 @dataclass(frozen=True, slots=True)
 class Section:
-    """Some bytes of a worker's log, and the attempt that printed them."""
+    """A byte range of a worker's log, and the attempt that printed it."""
 
     worker: str
     start: int
@@ -36,75 +36,84 @@ class Section:
 
 
 def print_logs(job: StoredJob, task: str | None, *, failed: bool) -> None:
-    """Prints everything, or only what the attempts or failed attempts of a task printed.
+    """Prints a job's logs, optionally only for one task or only for failed attempts.
 
-    Any parts of the record that cannot be read are named last, on standard error.
+    Any unreadable parts of the job's record are reported last, on standard error.
 
     Raises:
         UsageError: there is no such task.
     """
     replay = replay_of(job)
-    chosen = replay.attempts
+    attempts = replay.attempts
     if task is not None:
-        is_it = _matcher(task, replay)
-        chosen = [attempt for attempt in chosen if is_it(attempt)]
-        if not chosen:
+        matches_task = _matcher(task, replay)
+        attempts = [attempt for attempt in attempts if matches_task(attempt)]
+        if not attempts:
             raise UsageError(f"no task {shown(task)}: job {job.id}: {_tasks_there_are(replay)}")
     if failed:
-        over = job.state != "running"
-        chosen = [a for a in chosen if a.outcome in FAILED or a.error or (over and not a.outcome)]
-    everything = task is None and not failed
-    wanted = {attempt.key: attempt for attempt in chosen}
+        has_ended = job.state != "running"
+        attempts = [
+            attempt
+            for attempt in attempts
+            if attempt.outcome in FAILED or attempt.error or (has_ended and not attempt.outcome)
+        ]
+    is_unfiltered = task is None and not failed
+    attempts_by_key = {attempt.key: attempt for attempt in attempts}
     for section in _in_order(job, replay):
         attempt = section.attempt
-        if everything if attempt is None else wanted.get(attempt.key) is attempt:
-            _print_section(job, section, replay, always=not everything)
-    if everything:
+        if is_unfiltered if attempt is None else attempts_by_key.get(attempt.key) is attempt:
+            _print_section(job, section, replay, always=not is_unfiltered)
+    if is_unfiltered:
         _print_notes(replay.notes)
-    for what in job.damage:
-        write_note(f"mrcore: damaged: job {job.id}: {shown(what)}")
+    for problem in job.damage:
+        write_note(f"mrcore: damaged record: job {job.id}: {shown(problem)}")
 
 
 def _in_order(job: StoredJob, replay: Replay) -> list[Section]:
-    """Returns the parts of all logs. What was printed outside of tasks follows the attempt before it on that worker."""
-    found = list[tuple[int, Section]]()
+    """Returns the sections of all worker logs, ordered by the start time of their attempts.
+
+    Output printed outside of tasks follows the preceding attempt on the same worker.
+    """
+    timed_sections = list[tuple[int, Section]]()
     for worker in _workers(job, replay):
-        began_ns = -1
+        start_ns = -1
         for section in sections(replay, worker, job.log_size(worker)):
-            began_ns = began_ns if section.attempt is None else section.attempt.start_ns
-            found.append((began_ns, section))
-    return [section for _, section in sorted(found, key=lambda one: one[0])]
+            start_ns = start_ns if section.attempt is None else section.attempt.start_ns
+            timed_sections.append((start_ns, section))
+    return [section for _, section in sorted(timed_sections, key=lambda entry: entry[0])]
 
 
 def sections(replay: Replay, worker: str, size: int) -> list[Section]:
-    """Returns a worker's whole log, divided by attempts in the order in which they started."""
+    """Splits a worker's log of ``size`` bytes into sections: one per attempt, in start order, plus the gaps."""
     attempts = [attempt for attempt in replay.attempts if attempt.worker == worker]
-    found: list[Section] = []
-    at = 0
+    log_sections: list[Section] = []
+    offset = 0
     for index, attempt in enumerate(attempts):
-        start, stop = attempt.log or (at, _next_start(attempts, index, size))
-        start = min(max(start, at), size)  # so that a forged range cannot show bytes twice
+        start, stop = attempt.log or (offset, _next_start(attempts, index, size))
+        start = min(max(start, offset), size)  # so that a forged range cannot show bytes twice
         stop = max(start, min(stop, size))
-        if start > at:
-            found.append(Section(worker, at, start, None))
-        found.append(Section(worker, start, stop, attempt))
-        at = stop
-    if at < size:
-        found.append(Section(worker, at, size, None))
-    return found
+        if start > offset:
+            log_sections.append(Section(worker, offset, start, None))
+        log_sections.append(Section(worker, start, stop, attempt))
+        offset = stop
+    if offset < size:
+        log_sections.append(Section(worker, offset, size, None))
+    return log_sections
 
 
 def _next_start(attempts: list[Attempt], index: int, size: int) -> int:
+    """Returns the log offset of the next attempt after ``index`` that has a recorded range, or else ``size``."""
     return next((attempt.log[0] for attempt in attempts[index + 1 :] if attempt.log), size)
 
 
 def _workers(job: StoredJob, replay: Replay) -> list[str]:
-    """Returns the workers that printed something or ran something, each once."""
+    """Returns the distinct names of the workers that have a log or appear in the job's history."""
     names = [worker.name for worker in replay.workers] + [attempt.worker for attempt in replay.attempts]
     return list(dict.fromkeys(names + job.log_workers()))
 
 
 def _matcher(task: str, replay: Replay) -> Callable[[Attempt], bool]:
+    """Returns a predicate that selects the attempts of ``--task``, given as ``map/3`` or as ``p0.0.3``."""
     name, slash, number = task.rpartition("/")
     if not slash:
         return lambda attempt: attempt.key == task or attempt.key.rpartition(".")[0] == task
@@ -117,6 +126,7 @@ def _matcher(task: str, replay: Replay) -> Callable[[Attempt], bool]:
 
 
 def _tasks_there_are(replay: Replay) -> str:
+    """Returns the job's range of task names in each phase, for the error about an unknown task."""
     phases = {phase.name: max(a.task for a in phase.attempts) for phase in replay.phases if phase.attempts}
     if not phases:
         return "none of its tasks started"
@@ -124,23 +134,26 @@ def _tasks_there_are(replay: Replay) -> str:
 
 
 def _print_section(job: StoredJob, section: Section, replay: Replay, *, always: bool) -> None:
-    """Prints a section below a line that says whose it is. ``always``: even if it is empty."""
+    """Prints a log section under a heading that names its attempt. Skips an empty section unless ``always``."""
     attempt = section.attempt
     notes = attempt.notes if attempt else []
     if section.start == section.stop and not notes and not always:
         return
-    where = f"on {section.worker}" if section.worker else "on an unnamed worker"
+    location = f"on {section.worker}" if section.worker else "on an unnamed worker"
     if attempt is None:
-        write_note(f"==> {shown(where[3:])}, outside of tasks <==")
+        write_note(f"==> {shown(location[3:])}, outside of tasks <==")
     else:
-        how = attempt.outcome or ("running" if job.state == "running" else "did not end")
+        outcome = attempt.outcome or ("running" if job.state == "running" else "did not end")
         error = f": {attempt.error}" if attempt.error else ""
-        write_note(f"==> {shown(f'{replay.label(attempt)}, attempt {attempt.number} {where}: {how}{error}')} <==")
+        write_note(
+            f"==> {shown(f'{replay.label(attempt)}, attempt {attempt.number} {location}: {outcome}{error}')} <=="
+        )
     _print_bytes(job, section)
     _print_notes(notes)
 
 
 def _print_bytes(job: StoredJob, section: Section) -> None:
+    """Prints the bytes of a log section, and adds a final newline if it is missing."""
     last = b"\n"
     for piece in job.read_log(section.worker, section.start, section.stop):
         write_pieces([piece])

@@ -1,4 +1,4 @@
-"""``mrcore jobs --server``: the same actions for the jobs of a service."""
+"""``mrcore jobs --server``: the ``mrcore jobs`` subcommands for the jobs of a service."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ if TYPE_CHECKING:
 
 
 def client_of(arguments: argparse.Namespace) -> Client:
-    """Returns the service that the arguments name."""
+    """Returns a client for the service selected by ``--server`` and ``--token-file``."""
     return Client(arguments.server, token_file=arguments.token_file)
 
 
 def run(arguments: argparse.Namespace) -> int:
-    """Does an action of ``mrcore jobs``; returns the exit status."""
+    """Runs a subcommand of ``mrcore jobs`` against a service, and returns the exit status."""
     client = client_of(arguments)
     if arguments.action == "list":
         _list(client, arguments)
@@ -59,11 +59,11 @@ def run(arguments: argparse.Namespace) -> int:
 
 
 def watch(handle: ServedHandle, *, shows: bool, always: bool) -> None:
-    """Waits for the end of a job, and raises its error.
+    """Waits for a job to end. Raises the job's error unless it succeeded.
 
     Args:
-        shows: show how far it is on a terminal.
-        always: also if standard error is none.
+        shows: whether to show progress.
+        always: whether to show it even if standard error is not a terminal.
     """
     try:
         show_states(handle.states(), shows=shows and (always or os.isatty(2)))
@@ -75,21 +75,24 @@ def watch(handle: ServedHandle, *, shows: bool, always: bool) -> None:
 
 
 def show_states(states: Iterable[Job], *, shows: bool) -> None:
-    """Shows how far a job is: in one line of a terminal, else in a line for each tenth of a phase."""
+    """Consumes a job's state updates and, if ``shows``, displays its progress.
+
+    A terminal gets one status line that is updated in place. Otherwise a line is printed for each 10% of a phase.
+    """
     from mrcore.runtime import display
     from mrcore.runtime.progress.status_line import StatusLine
 
-    last = None
+    last_milestone = None
     with contextlib.closing(StatusLine(sys.stderr)) as line:
         for job in states:
-            now = progress_of(job)
-            text = f"queued: {job.pending_reason}" if job.state == "queued" else display.progress_text(now)
-            mark = job.pending_reason, now.number, int(10 * now.share)
+            progress = progress_of(job)
+            text = f"queued: {job.pending_reason}" if job.state == "queued" else display.progress_text(progress)
+            milestone = job.pending_reason, progress.number, int(10 * progress.share)
             if shows and job.state in LIVE and os.isatty(2):
                 line.show(f"mrcore: {shown(text)}")
-            elif shows and job.state in LIVE and mark != last:
+            elif shows and job.state in LIVE and milestone != last_milestone:
                 write_note(f"mrcore: {shown(text)}")
-            last = mark
+            last_milestone = milestone
 
 
 def print_output(handle: ServedHandle) -> None:
@@ -99,6 +102,7 @@ def print_output(handle: ServedHandle) -> None:
 
 
 def _list(client: Client, arguments: argparse.Namespace) -> None:
+    """Prints the service's jobs, newest last, as a table or as JSON."""
     jobs = list(client.jobs(state=arguments.state, search=arguments.search, limit=arguments.limit))[::-1]
     if arguments.json:
         write_pieces([msgspec.json.encode(jobs), b"\n"])
@@ -115,18 +119,22 @@ def _list(client: Client, arguments: argparse.Namespace) -> None:
 
 
 def _state(job: Job) -> str:
+    """Returns a job's state, followed by its progress if it is running."""
     return f"{job.state} {_phases(job)}".strip() if job.state == "running" else job.state
 
 
 def _phases(job: Job) -> str:
-    return progress_text({one.name: (int(one.percent), 100) for one in job.phases})
+    """Returns the percentage completed of each of a job's phases, as text."""
+    return progress_text({phase.name: (int(phase.percent), 100) for phase in job.phases})
 
 
 def _what(job: Job) -> str:
+    """Returns a job's name, inputs and output as one line."""
     return shown(" ".join([job.name, *job.inputs, *(["-o", job.output] if job.output else [])]))
 
 
 def _lines(job: JobDetail) -> list[str]:
+    """Returns the output lines of ``mrcore jobs show`` for a job of a service."""
     facts = {
         "error": job.error,
         "waits": job.pending_reason,
@@ -148,6 +156,7 @@ def _lines(job: JobDetail) -> list[str]:
 
 
 def _cancel(handle: ServedHandle, arguments: argparse.Namespace) -> int:
+    """Cancels a job and waits for it to end. Returns 1 if it is still running after ``--wait``, otherwise 0."""
     if (state := handle.status) not in (*LIVE, "detached"):
         raise UsageError(f"not running: job {handle.id}: it is {state}, there is nothing to cancel")
     handle.cancel(keep=arguments.keep)

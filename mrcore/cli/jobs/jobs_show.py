@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import StoredJob
     from mrcore.storage.job_history.history_replay import Attempt, Phase, Replay, Worker
 
+# How many of the slowest attempts are listed.
 SLOWEST = 5
-ERRORS_MAX = 5  # most different errors in the text
+ERRORS_MAX = 5  # the maximum number of distinct errors in the text output
 _PLACED = ("t", "tasks", "outcome", "error", "counters", "history_error")  # entries of status.json shown elsewhere
 _BELOW = ("traceback", "failed", "speculative")  # entries that the text shows in other places
 _NO_FACTS = ("format", "version", "id", "plan", "served")  # entries of job.json that only --json has
@@ -26,14 +27,14 @@ _COLUMNS = ("tasks", "committed", "attempts", "retries", *_LOSSES, "speculative"
 
 
 def describe(job: StoredJob) -> dict[str, Any]:
-    """Returns everything about a job, as ``--json`` prints it."""
+    """Returns the details of a job as the dict that ``--json`` prints."""
     replay = replay_of(job)
     summary = job.summary()
     status = job.status()
     slowest = sorted(replay.attempts, key=lambda attempt: attempt.start_ns - attempt.end_ns)[:SLOWEST]
     counters = status.get("counters")
     errors = collections.Counter(attempt.error for attempt in replay.attempts if attempt.error)
-    wrong = [*job.damage, *([f"not all was written: {status['history_error']}"] if "history_error" in status else [])]
+    damage = [*job.damage, *([f"not all was written: {status['history_error']}"] if "history_error" in status else [])]
     return {
         "id": job.id,
         "state": summary.state,
@@ -49,14 +50,15 @@ def describe(job: StoredJob) -> dict[str, Any]:
         "evictions": [note.text for attempt in replay.attempts for note in attempt.notes if note.kind == "evicted"],
         "counters": counters if isinstance(counters, dict) else replay.counters,
         "status": {name: value for name, value in status.items() if name not in _PLACED},
-        "damage": wrong + (["events past the limit of a record were left out"] if replay.left_out else []),
+        "damage": damage + (["events past the limit of a record were left out"] if replay.left_out else []),
     }
 
 
 def _phase(phase: Phase) -> dict[str, Any]:
+    """Returns the task counts, attempt counts and timing of a phase."""
     attempts = phase.attempts
     outcomes = collections.Counter(attempt.outcome for attempt in attempts)
-    planned = [attempt.task for attempt in attempts if not attempt.speculative]
+    regular_tasks = [attempt.task for attempt in attempts if not attempt.speculative]
     return {
         "name": phase.name,
         "step": phase.step,
@@ -65,9 +67,9 @@ def _phase(phase: Phase) -> dict[str, Any]:
         "tasks": phase.tasks,
         "committed": len({attempt.task for attempt in attempts if attempt.outcome == COMMITTED}),
         "attempts": len(attempts),
-        "retries": len(planned) - len(set(planned)),
+        "retries": len(regular_tasks) - len(set(regular_tasks)),
         **{outcome: outcomes[outcome] for outcome in _LOSSES},
-        "speculative": len(attempts) - len(planned),
+        "speculative": len(attempts) - len(regular_tasks),
         "start_s": phase.start_ns / 1e9,
         "seconds": (phase.end_ns - phase.start_ns) / 1e9,
         "operators": phase.operators,
@@ -75,14 +77,19 @@ def _phase(phase: Phase) -> dict[str, Any]:
 
 
 def _worker(worker: Worker, replay: Replay) -> dict[str, Any]:
+    """Returns the attempt count, busy time and lifetime of a worker."""
     end_ns = worker.end_ns if worker.end_ns >= 0 else replay.last_ns
-    its = [a for a in replay.attempts if a.worker == worker.name and worker.start_ns <= a.start_ns <= end_ns]
+    attempts = [
+        attempt
+        for attempt in replay.attempts
+        if attempt.worker == worker.name and worker.start_ns <= attempt.start_ns <= end_ns
+    ]
     end_s = None if worker.end_ns < 0 else worker.end_ns / 1e9
     return {
         "worker": worker.name,
         "pid": worker.pid,
-        "attempts": len(its),
-        "busy_s": sum(a.seconds for a in its),
+        "attempts": len(attempts),
+        "busy_s": sum(attempt.seconds for attempt in attempts),
         "start_s": worker.start_ns / 1e9,
         "end_s": end_s,
         "how": worker.how,
@@ -104,50 +111,70 @@ def _attempt(attempt: Attempt, replay: Replay) -> dict[str, Any]:
 # ---- as text -----------------------------------------------------------------------------
 
 
-def show_lines(about: dict[str, Any]) -> list[str]:
-    """Returns what :func:`describe` found as lines of text."""
-    facts = {name: value for name, value in about["about"].items() if name not in _NO_FACTS}
-    facts = ({"error": about["error"]} if about["error"] else {}) | facts
-    facts |= ({"progress": progress_text(about["tasks"])} if about["tasks"] else {}) | _status(about)
-    lines = [f"job {about['id']}: {about['state']}, {clock(about['elapsed_s'])}"]
-    lines += [f"  {shown(n):<12}  {value if n == 'pid' else _value(value)}" for n, value in facts.items()]
-    if about["phases"]:
+def show_lines(details: dict[str, Any]) -> list[str]:
+    """Formats the result of :func:`describe` as lines of text."""
+    facts = {name: value for name, value in details["about"].items() if name not in _NO_FACTS}
+    facts = ({"error": details["error"]} if details["error"] else {}) | facts
+    facts |= ({"progress": progress_text(details["tasks"])} if details["tasks"] else {}) | _status(details)
+    lines = [f"job {details['id']}: {details['state']}, {clock(details['elapsed_s'])}"]
+    lines += [f"  {shown(name):<12}  {value if name == 'pid' else _value(value)}" for name, value in facts.items()]
+    if details["phases"]:
         rows = [
-            (shown(p["name"]), _step(p), *(str(p[column]) for column in _COLUMNS), f"{p['seconds']:.3f}")
-            for p in about["phases"]
+            (
+                shown(phase["name"]),
+                _step(phase),
+                *(str(phase[column]) for column in _COLUMNS),
+                f"{phase['seconds']:.3f}",
+            )
+            for phase in details["phases"]
         ]
         lines += ["", *table(("phase", "step", *_COLUMNS, "seconds"), rows)]
-    if named := [(shown(p["name"]), _step(p), shown(p["operators"])) for p in about["phases"] if p["operators"]]:
-        lines += ["", *table(("phase", "step", "operators"), named)]
-    if about["workers"]:
+    if operator_rows := [
+        (shown(phase["name"]), _step(phase), shown(phase["operators"]))
+        for phase in details["phases"]
+        if phase["operators"]
+    ]:
+        lines += ["", *table(("phase", "step", "operators"), operator_rows)]
+    if details["workers"]:
         rows = [
-            (shown(w["worker"]), str(w["pid"] or "-"), str(w["attempts"]), f"{w['busy_s']:.3f}", shown(w["how"]) or "-")
-            for w in about["workers"]
+            (
+                shown(worker["worker"]),
+                str(worker["pid"] or "-"),
+                str(worker["attempts"]),
+                f"{worker['busy_s']:.3f}",
+                shown(worker["how"]) or "-",
+            )
+            for worker in details["workers"]
         ]
         lines += ["", *table(("worker", "pid", "attempts", "busy s", "ended"), rows)]
-    if about["slowest"]:
-        head = ("slowest", "seconds", "worker", "outcome", *NUMBERS)
-        lines += ["", *table(head, [_slow_row(slow) for slow in about["slowest"]])]
-    if about["counters"]:
-        lines += ["", *table(("counter", "value"), [(shown(str(n)), _value(v)) for n, v in about["counters"].items()])]
-    if about["errors"]:
+    if details["slowest"]:
+        headers = ("slowest", "seconds", "worker", "outcome", *NUMBERS)
+        lines += ["", *table(headers, [_slow_row(slow) for slow in details["slowest"]])]
+    if details["counters"]:
+        lines += [
+            "",
+            *table(
+                ("counter", "value"), [(shown(str(name)), _value(value)) for name, value in details["counters"].items()]
+            ),
+        ]
+    if details["errors"]:
         lines += ["", "errors of attempts, see 'mrcore jobs logs ID --failed':"]
-        lines += [f"{count:9,d} {shown(error)}" for error, count in [*about["errors"].items()][:ERRORS_MAX]]
-    if about["evictions"]:
-        lines += ["", *map(shown, about["evictions"])]
-    if traceback := about["status"].get("traceback"):
+        lines += [f"{count:9,d} {shown(error)}" for error, count in [*details["errors"].items()][:ERRORS_MAX]]
+    if details["evictions"]:
+        lines += ["", *map(shown, details["evictions"])]
+    if traceback := details["status"].get("traceback"):
         lines += ["", *(shown(line) for line in str(traceback).splitlines())]
-    return lines + [f"damaged: {shown(what)}" for what in about["damage"]]
+    return lines + [f"damaged: {shown(problem)}" for problem in details["damage"]]
 
 
-def _status(about: dict[str, Any]) -> dict[str, Any]:
-    """Returns the last status that the job wrote. For a running job, this includes the records that take long."""
-    is_running = about["state"] == "running"
-    # `workers` is the number of workers, which says nothing after the end of the job.
-    elsewhere: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_BELOW)
-    elsewhere += () if is_running else ("workers", "said", "waits")
-    status = {name: value for name, value in about["status"].items() if name not in elsewhere and value != ""}
-    slow = about["status"].get("slow")
+def _status(details: dict[str, Any]) -> dict[str, Any]:
+    """Returns the entries of the job's last status to display. For a running job, these include slow records."""
+    is_running = details["state"] == "running"
+    # `workers` is the current number of workers, which is meaningless once the job has ended.
+    hidden_keys: tuple[str, ...] = ("stage", "share", "slow", "phase", "operators", *_BELOW)
+    hidden_keys += () if is_running else ("workers", "said", "waits")
+    status = {name: value for name, value in details["status"].items() if name not in hidden_keys and value != ""}
+    slow = details["status"].get("slow")
     if is_running and isinstance(slow, list):
         for at in slow:
             if isinstance(at, list) and len(at) == 4 and isinstance(at[3], int | float):
@@ -156,15 +183,18 @@ def _status(about: dict[str, Any]) -> dict[str, Any]:
 
 
 def _step(phase: dict[str, Any]) -> str:
+    """Returns the name of a phase's step without its ``p`` prefix."""
     return step_name(phase["step"], phase["repeat"]).removeprefix("p")
 
 
 def _slow_row(slow: dict[str, Any]) -> tuple[str, ...]:
+    """Formats one row of the table of slowest attempts."""
     numbers = (f"{slow[name]:,}" if name in slow else "-" for name in NUMBERS)
     return shown(slow["task"]), f"{slow['seconds']:.3f}", shown(slow["worker"]), slow["outcome"], *numbers
 
 
 def _value(value: object) -> str:
+    """Formats a JSON value on one line, with thousands separators in large integers."""
     if isinstance(value, list):
         return " ".join(map(_value, value))
     if isinstance(value, dict):
