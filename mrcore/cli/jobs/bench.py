@@ -25,14 +25,14 @@ mrcore bench --baseline report/bench.json -- run count.py corpus/
 """
 _NOTES = """\
 COMMAND is a batch command without -o, -j, --memory and --tmp. With only paths, the jobs are word count, exact and near
-deduplication, and quality filtering; on text files, also bigrams and the index. Every combination of the sweeps is
-run.
+deduplication, and quality filtering; on text files, also bigrams and the index. Every combination of the sweep options
+is run.
 
-A peer's command is run by sh, with {input}, {output} and {workers} filled in. Reports have its name, not its command.
-Its output is compared with mrcore's, whatever the names and the compression of its files.
+A peer's command is run by sh, with {input}, {output} and {workers} filled in. Reports show its name, not its command.
+Its output is compared with mrcore's, ignoring file names and compression.
 
-The exit status is 1 if mrcore's output differs between runs, or if all runs of a setting are slower than all in the
-baseline. If the job fails, it is that of the job.
+The exit status is 1 if mrcore's output differs between runs, or if all runs of a setting are slower than all baseline
+runs. If the job fails, bench exits with the job's status.
 """
 
 

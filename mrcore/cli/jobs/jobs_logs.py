@@ -118,11 +118,11 @@ def _matcher(task: str, replay: Replay) -> Callable[[Attempt], bool]:
     if not slash:
         return lambda attempt: attempt.key == task or attempt.key.rpartition(".")[0] == task
 
-    def is_it(attempt: Attempt) -> bool:
+    def matches(attempt: Attempt) -> bool:
         phase = replay.phase_of(attempt)
         return str(attempt.task) == number and phase is not None and phase.name == name
 
-    return is_it
+    return matches
 
 
 def _tasks_there_are(replay: Replay) -> str:

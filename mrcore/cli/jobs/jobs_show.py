@@ -176,9 +176,10 @@ def _status(details: dict[str, Any]) -> dict[str, Any]:
     status = {name: value for name, value in details["status"].items() if name not in hidden_keys and value != ""}
     slow = details["status"].get("slow")
     if is_running and isinstance(slow, list):
-        for at in slow:
-            if isinstance(at, list) and len(at) == 4 and isinstance(at[3], int | float):
-                status[f"{at[0]} is"] = f"at one record for {clock(at[3])}: {at[1]}, byte {at[2]}"
+        for entry in slow:
+            if isinstance(entry, list) and len(entry) == 4 and isinstance(entry[3], int | float):
+                task, path, offset, seconds = entry
+                status[f"{task} is"] = f"at one record for {clock(seconds)}: {path}, byte {offset}"
     return status
 
 
