@@ -35,10 +35,10 @@ which is sorted on its own.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore convert``."""
     about = (
         "Convert rows to CSV, TSV, JSON Lines, Parquet or Arrow, in input order, and optionally filter, sort or sample "
-        "them. Each CSV file gets a header line. From CSV to CSV, plain numbers keep their spelling."
+        "them. Each CSV file gets a header line. From CSV to CSV, plain numbers are copied verbatim."
     )
     summary = "filter, sort and sample rows, or change their format"
     parser = add_verb(verbs, "convert [options] [PATH ...]", summary, _EXAMPLES, _NOTES, about=about)
@@ -53,7 +53,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore convert`` and returns the exit status."""
     import shlex
 
     from mrcore.cli.jobs.graph_run import run_native
@@ -65,13 +65,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         check_copy(arguments)
         return run_stream(arguments, lambda spool: copy_sink(arguments))
     *inputs, last = arguments.paths
+    # Catch `mrcore convert in.csv out.parquet`, where the user forgot -o.
     if inputs and arguments.output is None and _is_new_name(last) and not _is_new_name(inputs[0]):
         command = shlex.join(["mrcore", "convert", "-o", last, *inputs[:3]]) + (" ..." if len(inputs) > 3 else "")
         raise InputError(f"no such input: {shown(last)}: name the output with -o, as in: {command}")
     table = rows_of(arguments, arguments.where)
     if not (arguments.where or arguments.select or needs_all_rows(arguments)):
         return run_native(_as_written(table, arguments), arguments, closed)
-    from mrcore.dataflow.dataset import Dataset  # which a plain conversion does not wait for
+    from mrcore.dataflow.dataset import Dataset  # imported late, so that a plain conversion starts faster
 
     rows = with_row_steps(Dataset[object](table), arguments)
     if arguments.sort and arguments.reducers is None:
@@ -80,7 +81,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
-    """Returns the rows for the output. In CSV and TSV, numbers keep the spelling that they have in CSV input."""
+    """Returns the plan to write. From CSV to CSV or TSV, numbers keep their original text, such as ``1.50``."""
     from mrcore.plan.rewrite.number_spellings import with_spellings
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.spelling import COMMAND
@@ -102,5 +103,5 @@ def _as_written(rows: Node, arguments: argparse.Namespace) -> Node:
 
 
 def _is_new_name(path: str) -> bool:
-    """Whether nothing has this path, and it is not standard input, a pattern, a URL or a file of another host."""
+    """Whether ``path`` does not exist, and is not standard input, a pattern, a URL or a file on another host."""
     return path != "-" and not any(sign in path for sign in "*?[{:") and not os.path.lexists(path)

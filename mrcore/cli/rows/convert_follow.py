@@ -1,4 +1,4 @@
-"""``mrcore convert --follow``: copies the messages of topics as they arrive, until somebody ends it."""
+"""``mrcore convert --follow``: copies Kafka messages as they arrive, until it is stopped."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _NAMES_SHOWN = 20
 
 
 def check_copy(arguments: argparse.Namespace) -> None:
-    """Refuses what only a batch job of ``convert`` can do."""
+    """Rejects the inputs and options that ``convert`` does not support with ``--follow``."""
     if not names_server(*arguments.paths):
         remedy = "name one as kafka://HOST:PORT/TOPIC; to follow files, use 'mrcore stream run'"
         raise UsageError(f"convert --follow reads only topics: {remedy}")
@@ -35,7 +35,7 @@ def check_copy(arguments: argparse.Namespace) -> None:
 
 
 def copy_sink(arguments: argparse.Namespace) -> Sink:
-    """Returns the end of the stream."""
+    """Builds the stream for ``convert --follow``, and returns its sink: a server, standard output or a directory."""
     from mrcore.cli.servers.datasets import read_topics, server_sink
     from mrcore.dataflow.external_sinks import staged_write
     from mrcore.dataflow.sink import Sink, in_memory
@@ -45,8 +45,11 @@ def copy_sink(arguments: argparse.Namespace) -> Sink:
     rows = read_topics(arguments)
     names = [column.name for column in columns_of(rows.plan) or ()]
     if arguments.schema is None and arguments.format != "text" and not arguments.quiet and not arguments.select:
-        listed = ", ".join(names[:_NAMES_SHOWN]) + (", ..." if len(names) > _NAMES_SHOWN else "")
-        note(f"only the inferred columns are copied: {listed}: name any that later messages add with --schema")
+        column_list = ", ".join(names[:_NAMES_SHOWN]) + (", ..." if len(names) > _NAMES_SHOWN else "")
+        note(
+            f"only the inferred columns are copied: {column_list}: if later messages add columns, declare them with "
+            "--schema"
+        )
     rows = filtered(rows, arguments.where)
     rows = selected(rows, arguments.select) if arguments.select else rows.select(*names)
     if names_server(arguments.output):
@@ -58,5 +61,5 @@ def copy_sink(arguments: argparse.Namespace) -> Sink:
     if arguments.to in (None, "csv", "tsv"):
         write = rows.write_tsv if arguments.to == "tsv" else rows.write_csv
         return write(arguments.output, run=False, compression=compression, escape_formulas=arguments.escape_formulas)
-    end: Sink = rows.write_files(arguments.output, format=arguments.to, run=False, compression=compression)
-    return end
+    sink: Sink = rows.write_files(arguments.output, format=arguments.to, run=False, compression=compression)
+    return sink

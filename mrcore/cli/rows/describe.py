@@ -29,13 +29,14 @@ is sorted; '--percentiles none' sorts nothing.
 
 {CONDITIONS_HELP}"""
 _COUNTS = ("count", "null_count")
-_FIRST = (*_COUNTS, "min", "max")  # which all types have. A narrow terminal leaves out the last statistics
-_EXACT_MAX = 1 << 53  # below this, a float has every digit of an int
-_TERMINAL_DIGITS = 6  # of a mean or a standard deviation
+# Every type has these statistics. They come first, because a narrow terminal drops the last ones.
+_FIRST = (*_COUNTS, "min", "max")
+_EXACT_MAX = 1 << 53  # floats represent all integers below this exactly
+_TERMINAL_DIGITS = 6  # significant digits shown for a mean or a standard deviation
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore describe``."""
     about = (
         "Print the type, count, nulls, minimum, maximum, mean, standard deviation and percentiles of each column: on a "
         "terminal as a table, and otherwise as CSV."
@@ -46,7 +47,12 @@ def add_parser(verbs: Commands) -> None:
     common = parser.common
     add_where(common)
     add_select(common)
-    common.add_argument("--percentiles", default="25,50,75", metavar="LIST", help="or 'none' (default: 25,50,75)")
+    common.add_argument(
+        "--percentiles",
+        default="25,50,75",
+        metavar="LIST",
+        help="percentiles to compute, or 'none' (default: 25,50,75)",
+    )
     common.add_argument("--json", action="store_true", help="print JSON")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores; 0: none)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
@@ -54,12 +60,14 @@ def add_parser(verbs: Commands) -> None:
     add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))
     execution = parser.group("execution")
-    execution.add_argument("--tmp", metavar="DIR", help="for intermediate files (default: $TMPDIR or /tmp)")
-    execution.add_argument("--skip-bad", type=number_or_text, default=0, metavar="N", help="skip N malformed rows")
+    execution.add_argument("--tmp", metavar="DIR", help="directory for intermediate files (default: $TMPDIR or /tmp)")
+    execution.add_argument(
+        "--skip-bad", type=number_or_text, default=0, metavar="N", help="skip up to N malformed rows"
+    )
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore describe`` and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Inline, Local
     from mrcore.dataflow.methods.summary import described_columns
@@ -74,19 +82,20 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     statistics = rows.describe(percentiles, executor=executor)
     label, *_ = statistics.columns  # the column with the name of each statistic
     by_statistic = {row[label]: row for row in statistics.collect(Inline())}
-    by_statistic = {what: by_statistic[what] for what in (*_FIRST, *by_statistic)}
-    # A text column of numbers and markers such as N/A has the statistics of its numbers.
+    by_statistic = {statistic: by_statistic[statistic] for statistic in (*_FIRST, *by_statistic)}
+    # A text column that mixes numbers with markers such as N/A is described by the statistics of its numbers.
     types = {column.name: column.numbers or column.type for column in described_columns(rows)}
     records = [
-        {"column": name, "type": kind} | {what: _typed(row[name], what, kind) for what, row in by_statistic.items()}
-        for name, kind in types.items()
+        {"column": name, "type": type_name}
+        | {statistic: _typed(row[name], statistic, type_name) for statistic, row in by_statistic.items()}
+        for name, type_name in types.items()
     ]
     _print(records, arguments)
     return 0
 
 
 def _percentiles_of(text: str) -> list[float]:
-    """Returns the fractions of ``--percentiles``."""
+    """Parses ``--percentiles`` into fractions from 0 to 1."""
     if text == "none":
         return []
     try:
@@ -98,18 +107,22 @@ def _percentiles_of(text: str) -> list[float]:
     return [number / 100 for number in numbers]
 
 
-def _typed(value: Any, statistic: str, kind: str) -> Any:
-    """Returns a statistic in its own type. ``describe()`` has one type for all statistics of a column."""
+def _typed(value: Any, statistic: str, column_type: str) -> Any:
+    """Converts a statistic to its natural type, such as int for a count.
+
+    ``describe()`` returns all statistics of a column in one common type.
+    """
     if value is None or statistic in ("mean", "std"):
         return value
     if statistic in _COUNTS:
         return int(value)
-    if kind == "bool":
+    if column_type == "bool":
         return bool(value)
-    return int(value) if kind.startswith(("int", "uint")) and abs(value) < _EXACT_MAX else value
+    return int(value) if column_type.startswith(("int", "uint")) and abs(value) < _EXACT_MAX else value
 
 
 def _print(records: list[dict[str, Any]], arguments: argparse.Namespace) -> None:
+    """Prints the statistics as JSON if requested, as a table on a terminal, and otherwise as CSV."""
     names = tuple(records[0])
     if arguments.json:
         from mrcore.cli.printing.json_output import write_json
@@ -137,6 +150,7 @@ def _finite(value: object) -> object:
 
 
 def _cell(statistic: str, value: object) -> str:
+    """Formats a statistic for the terminal table, rounding means and standard deviations."""
     if isinstance(value, float) and statistic in ("mean", "std"):
         return f"{value:.{_TERMINAL_DIGITS}g}"
     return "" if value is None else str(value)

@@ -39,7 +39,7 @@ _ROWS = 10
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore head``."""
     about = (
         "Print the first rows: on a terminal as a table that fits its width, and otherwise as CSV. Without row "
         "options, only the start of the input is read, even if it is compressed."
@@ -50,13 +50,15 @@ def add_parser(verbs: Commands) -> None:
         "-n", "--rows", type=int, metavar="N", help=f"number of rows (default: {_ROWS}, or all of --sample N)"
     )
     add_row_steps(parser)
-    parser.common.add_argument("--skip-bad", type=number_or_text, default=0, metavar="N", help="skip N malformed rows")
+    parser.common.add_argument(
+        "--skip-bad", type=number_or_text, default=0, metavar="N", help="skip up to N malformed rows"
+    )
     add_raw_control_chars(parser.group("output"))
     add_compression(add_rows(parser))
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore head`` and returns the exit status."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.formats.csv.csv_header import encode_below_header
     from mrcore.formats.csv.csv_single_header import single_header
@@ -82,13 +84,16 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         return 0
     lines = [single_header(names, b",")]
     lines += [encode_below_header([row.get(name) for name in names], tuple(names)) for row in rows]
-    text = b"".join(lines).decode(errors="backslashreplace")  # bytes need not be text
+    text = b"".join(lines).decode(errors="backslashreplace")  # values may not be valid UTF-8
     write_pieces([text.encode()], is_raw=arguments.raw_control_chars)
     return 0
 
 
 def _count_of(arguments: argparse.Namespace) -> int:
-    """Returns how many rows to print. The first ten of a larger sample would be no uniform sample."""
+    """Returns how many rows to print.
+
+    With ``--sample N`` the default is N, because the first ten rows of a larger sample are not a uniform sample.
+    """
     if arguments.rows is None:
         size = None if arguments.sample is None else sample_size(arguments.sample)
         return size if isinstance(size, int) else _ROWS
@@ -99,6 +104,7 @@ def _count_of(arguments: argparse.Namespace) -> int:
 
 
 def _first_rows(table: Dataset[Any], count: int, arguments: argparse.Namespace) -> list[dict[str, Any]]:
+    """Returns the first ``count`` rows. Uses worker processes only if the whole input may have to be read."""
     from mrcore.dataflow.executors import Inline, Local
 
     may_read_all = bool(arguments.where or needs_all_rows(arguments))

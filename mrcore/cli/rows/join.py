@@ -1,4 +1,4 @@
-"""``mrcore join``: finds the rows of two files that have the same key."""
+"""``mrcore join``: joins the rows of two tables on equal keys."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.nodes import Table
 
-HOWS = ("inner", "left", "right", "outer", "semi", "anti")  # as in mrcore.plan.joins, which takes long to import
+HOWS = ("inner", "left", "right", "outer", "semi", "anti")  # duplicated from mrcore.plan.joins, which is slow to import
 
 _EXAMPLES = """\
 mrcore join --on country sales.csv countries.csv
@@ -30,24 +30,30 @@ fewer rows per key should come second.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore join``."""
     about = "Join the rows of two tables on equal keys, and print the result sorted by key."
     parser = add_verb(verbs, "join [options] PATH PATH", "join two tables on a key", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run)
     add_rows(parser)
-    what = parser.common
-    what.add_argument("--on", action="append", default=[], metavar="COLUMN", help="key column; repeatable")
-    what.add_argument("--left-on", action="append", default=[], metavar="COLUMN", help="key column of the first input")
-    what.add_argument("--right-on", action="append", default=[], metavar="COLUMN", help="key column of the second one")
-    what.add_argument("--how", choices=HOWS, default="inner", help="join type (default: inner)")
-    what.add_argument("--suffix", default="_right", metavar="TEXT", help="for duplicate column names (default: _right)")
+    common = parser.common
+    common.add_argument("--on", action="append", default=[], metavar="COLUMN", help="key column; repeatable")
+    common.add_argument(
+        "--left-on", action="append", default=[], metavar="COLUMN", help="key column of the first input"
+    )
+    common.add_argument(
+        "--right-on", action="append", default=[], metavar="COLUMN", help="key column of the second input"
+    )
+    common.add_argument("--how", choices=HOWS, default="inner", help="join type (default: inner)")
+    common.add_argument(
+        "--suffix", default="_right", metavar="TEXT", help="suffix for duplicate column names (default: _right)"
+    )
     add_folders(parser)
     add_common(parser)
     add_server_output(parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore join`` and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native
     from mrcore.cli.rows.row_steps import check_column, field_names
     from mrcore.dataflow.dataset import Dataset
@@ -56,8 +62,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if len(arguments.paths) != 2:
         remedy = "write mrcore join --on id a.csv b.csv; for several files, use a directory or a quoted pattern"
         raise UsageError(f"join requires two paths, got {len(arguments.paths)}: {remedy}")
-    apart = bool(arguments.left_on) or bool(arguments.right_on)
-    if bool(arguments.on) == apart or len(arguments.left_on) != len(arguments.right_on):
+    has_separate_keys = bool(arguments.left_on) or bool(arguments.right_on)
+    if bool(arguments.on) == has_separate_keys or len(arguments.left_on) != len(arguments.right_on):
         raise UsageError("join needs a key: write --on COLUMN, or equally many --left-on and --right-on")
     if arguments.schema:
         raise UsageError("join does not accept --schema, which describes one input: write --type COLUMN=TYPE")
@@ -82,32 +88,33 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _keys(arguments: argparse.Namespace) -> list[tuple[str, list[str]]]:
-    """Returns for each side the option that names its key, and the columns of the key."""
+    """Returns (flag, key columns) for the left and the right input."""
     if arguments.on:
         return [("--on", arguments.on)] * 2
     return [("--left-on", arguments.left_on), ("--right-on", arguments.right_on)]
 
 
 def _tables(arguments: argparse.Namespace) -> list[Table]:
-    """Returns what reads both sides. A type that the user states is for each side that has the column."""
+    """Returns the plan nodes that read the two inputs. Each ``--type`` applies to every input that has its column."""
     from mrcore.plan.json_keys import may_have_more
 
-    found = []
-    named = dict[str, None]()
+    tables = []
+    all_names = dict[str, None]()
     for path, (_, keys) in zip(arguments.paths, _keys(arguments), strict=True):
         side = argparse.Namespace(**{**vars(arguments), "paths": [path], "type": []})
-        if side.format in ("text", "avro") and not names_server(path):  # it is that of the other side, a topic
+        # The format is meant for the other input, a topic.
+        if side.format in ("text", "avro") and not names_server(path):
             side.format = None
         with contextlib.redirect_stderr(io.StringIO()) if arguments.type else contextlib.nullcontext():
-            table = rows_of(side)  # with types, its notes come of the second look
+            table = rows_of(side)  # with --type, notes are printed by the second call below
         names = [column.name for column in (*table.columns, *table.inner)]
-        if may_have_more(table):  # schema inference may not have seen the key, which a stated type then adds
+        if may_have_more(table):  # schema inference may have missed the key; --type can then add it
             names += keys
-        side.type = [one for one in arguments.type if one.rpartition("=")[0] in names]
-        found.append(rows_of(side) if arguments.type else table)
-        named |= dict.fromkeys(names)
-    for given in arguments.type:
-        name = given.rpartition("=")[0]
-        if name not in named:
-            raise UsageError(f"--type {given}: no column {name!r} in either file{did_you_mean(name, named)}")
-    return found
+        side.type = [option for option in arguments.type if option.rpartition("=")[0] in names]
+        tables.append(rows_of(side) if arguments.type else table)
+        all_names |= dict.fromkeys(names)
+    for declaration in arguments.type:
+        name = declaration.rpartition("=")[0]
+        if name not in all_names:
+            raise UsageError(f"--type {declaration}: no column {name!r} in either file{did_you_mean(name, all_names)}")
+    return tables

@@ -1,6 +1,6 @@
 """The options that choose and arrange rows: ``--where``, ``--select``, ``--unique``, ``--sort`` and ``--sample``.
 
-Each is a call of the dataset API. They apply in that order, wherever they stand on the command line.
+Each option maps to a call of the dataset API. They apply in that order, whatever their order on the command line.
 """
 
 from __future__ import annotations
@@ -34,40 +34,40 @@ not on the workers.
 
 {CONDITIONS_HELP}"""
 _HASHES = 1 << 63  # the number of values of Expr.hash(), and of its seeds
-_ROWS_MAX = 1 << 62  # more than any input has; plans have 64 bits for a count
+_ROWS_MAX = 1 << 62  # more rows than any input has; plans store counts in 64 bits
 
 
 def add_where(group: argparse._ActionsContainer) -> None:
-    """Adds the option that filters rows."""
+    """Adds ``--where``."""
     group.add_argument(
-        "--where", action="append", default=[], metavar="CONDITION", help="use only rows that meet it; repeatable"
+        "--where", action="append", default=[], metavar="CONDITION", help="keep only rows that match; repeatable"
     )
 
 
 def add_select(group: argparse._ActionsContainer) -> None:
-    """Adds the option that chooses columns."""
+    """Adds ``--select``."""
     group.add_argument(
         "--select", action="append", default=[], metavar="COLUMN", help="keep these columns in this order, such as a,b"
     )
 
 
 def add_row_steps(parser: Parser) -> None:
-    """Adds all of these options."""
+    """Adds ``--where``, ``--select``, ``--unique``, ``--sort``, ``--sample`` and ``--seed``."""
     group = parser.common
     add_where(group)
     add_select(group)
-    group.add_argument("--unique", action="store_true", help="keep only the first of equal rows")
+    group.add_argument("--unique", action="store_true", help="remove duplicate rows, keeping the first")
     group.add_argument(
         "--sort", action="append", default=[], metavar="COLUMN[:desc]", help="sort by these columns, such as a,b:desc"
     )
     group.add_argument(
         "--sample", metavar="N[%]", help="keep N random rows; with %%, keep each row with that probability"
     )
-    group.add_argument("--seed", type=int, metavar="N", help="selects another --sample (default: 0)")
+    group.add_argument("--seed", type=int, metavar="N", help="random seed for --sample (default: 0)")
 
 
 def check_row_steps(arguments: argparse.Namespace) -> None:
-    """Raises the usage errors that need no look at the input."""
+    """Validates ``--sample`` and ``--seed``, before any input is read."""
     if arguments.sample is not None:
         sample_size(arguments.sample)
     elif arguments.seed is not None:
@@ -75,20 +75,20 @@ def check_row_steps(arguments: argparse.Namespace) -> None:
 
 
 def needs_all_rows(arguments: argparse.Namespace) -> str:
-    """Returns the first given option that streams do not have; empty if there is none."""
-    given = {"--unique": arguments.unique, "--sort": arguments.sort, "--sample": arguments.sample is not None}
-    return next((flag for flag, is_given in given.items() if is_given), "")
+    """Returns the first option in use that needs the whole input (``--unique``, ``--sort``, ``--sample``), or ""."""
+    flags = {"--unique": arguments.unique, "--sort": arguments.sort, "--sample": arguments.sample is not None}
+    return next((flag for flag, is_set in flags.items() if is_set), "")
 
 
 def with_row_steps(rows: Rows, arguments: argparse.Namespace) -> Rows:
-    """Returns the rows that the options of :func:`add_row_steps` leave.
+    """Returns ``rows`` with ``--where``, ``--select``, ``--unique``, ``--sort`` and ``--sample`` applied.
 
     Raises:
-        UsageError: an option names no column, or one of an unsuitable type.
+        UsageError: an option names a column that does not exist or has an unsuitable type.
     """
-    read_names = field_names(rows)
+    input_columns = field_names(rows)
     rows = selected(filtered(rows, arguments.where), arguments.select)
-    order = _order_of(rows, arguments.sort, read_names)
+    order = _order_of(rows, arguments.sort, input_columns)
     if not rows.columns:  # the input is empty
         return rows
     if arguments.unique:
@@ -107,18 +107,18 @@ def filtered(rows: Rows, conditions: Sequence[str]) -> Rows:
 
 
 def selected(rows: Rows, given: Sequence[str]) -> Rows:
-    """Returns the columns that the values of ``--select`` name; all if there are no values."""
+    """Returns ``rows`` with only the columns named by ``--select``, or unchanged if there is no such option."""
     if not given:
         return rows
     from mrcore.dataflow.methods.row_methods import column
 
-    known = field_names(rows)
-    names = split_names(given, known)
+    available = field_names(rows)
+    names = split_names(given, available)
     for name in names:
-        check_column("--select", name, known, rows)
+        check_column("--select", name, available, rows)
         if names.count(name) > 1:
             raise UsageError(f"--select has the column {name!r} twice: name it once")
-    return rows.select(*map(column, names))  # select() would take a name such as * for a pattern
+    return rows.select(*map(column, names))  # select() would treat a plain name such as * as a pattern
 
 
 def field_names(rows: Rows) -> list[str]:
@@ -129,13 +129,13 @@ def field_names(rows: Rows) -> list[str]:
 
 
 def split_names(given: Sequence[str], columns: Collection[str]) -> list[str]:
-    """Returns the names in the values of an option, which commas separate unless a whole value names a column."""
+    """Splits option values at commas into column names. A value that is itself a column name is not split."""
     parts = [part for text in given for part in ([text] if text in columns else text.split(","))]
     return [part if part in columns else part.strip() for part in parts]
 
 
 def name_and_direction(text: str, columns: Collection[str]) -> tuple[str, str]:
-    """Returns the column of a term of ``--sort``, and ``asc``, ``desc`` or, if it states neither, an empty text."""
+    """Parses a ``--sort`` term into its column and its direction: "asc", "desc", or "" if none is given."""
     if text in columns:
         return text, ""
     stem, _, last = text.replace(":", " ").rpartition(" ")
@@ -148,7 +148,7 @@ def sample_size(text: str) -> int | float:
     """Returns the value of ``--sample``: a number of rows as an int, or a probability as a float.
 
     Raises:
-        UsageError: it is neither.
+        UsageError: the text is neither a row count nor a percentage up to 100.
     """
     if re.fullmatch(r"[0-9]{1,100}", text):
         return min(int(text), _ROWS_MAX)
@@ -160,7 +160,7 @@ def sample_size(text: str) -> int | float:
 
 
 def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None:
-    """Raises UsageError if an option names none of the known columns of some rows."""
+    """Raises UsageError, with a suggestion, if the column ``name`` passed to the option ``flag`` does not exist."""
     if name in known:
         return
     from mrcore.cli.rows.condition import late_key_remedy
@@ -171,43 +171,52 @@ def check_column(flag: str, name: str, known: Sequence[str], rows: Rows) -> None
     )
     if known and may_have_more(rows.plan):
         remedy += f"; {late_key_remedy(name)}"
-    if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # as for cut
+    if name.isdecimal() and 0 < int(name[:9]) <= len(known):  # a column position, as in cut
         raise UsageError(f"{flag}: no column {name!r}: write its name, {known[int(name) - 1]!r}, not its position")
     raise UsageError(f"{flag}: no column {name!r}{did_you_mean(name, known, remedy)}")
 
 
-def _order_of(rows: Rows, given: Sequence[str], read_names: Sequence[str]) -> dict[str, bool]:
-    """Returns the sort key: whether each column descends."""
-    known = field_names(rows)
+def _order_of(rows: Rows, sort_options: Sequence[str], input_columns: Sequence[str]) -> dict[str, bool]:
+    """Parses ``--sort`` into a dict that maps each sort column, in order, to whether it is descending.
+
+    ``input_columns`` are the columns before ``--select`` was applied.
+    """
+    available = field_names(rows)
     order: dict[str, bool] = {}
-    for text in split_names(given, read_names):
-        name, direction = name_and_direction(text, read_names)
-        if name in read_names and name not in known:
+    for text in split_names(sort_options, input_columns):
+        name, direction = name_and_direction(text, input_columns)
+        if name in input_columns and name not in available:
             raise UsageError(f"--sort applies after --select, which drops the column {name!r}: add it to --select")
-        if name not in known and (stem := name.rpartition(":")[0]) in known:
-            raise UsageError(f"invalid --sort {text}: write {stem}:asc or {stem}:desc; its type says how it compares")
-        check_column("--sort", name, known, rows)
+        if name not in available and (stem := name.rpartition(":")[0]) in available:
+            raise UsageError(
+                f"invalid --sort {text}: write {stem}:asc or {stem}:desc; the column's type determines how it sorts"
+            )
+        check_column("--sort", name, available, rows)
         _check_comparable("--sort", rows, name, "choose another column")
         order.setdefault(name, direction == "desc")
     return order
 
 
 def _unique(rows: Rows, *, is_sorted_later: bool) -> Rows:
-    """Returns the first of equal rows. Restoring their order takes a sort, which one by all columns makes needless."""
+    """Returns ``rows`` without duplicates, keeping each first occurrence.
+
+    Restoring the input order costs a sort. ``is_sorted_later`` skips it, for rows that are then sorted by all columns.
+    """
     for name in rows.columns:
         _check_comparable("--unique", rows, name, "leave it out with --select")
     from mrcore.dataflow.methods.row_methods import column
     from mrcore.plan.json_keys import may_have_more
     from mrcore.plan.properties import columns_of
 
-    # With a subset, the first row of each kind passes through whole, so a copy can keep the spelling of its floats.
+    # With an explicit subset, the first of each set of duplicates passes through intact, so its floats can be written
+    # with their original text.
     has_spellings = any(field.type == "float" and field.guessed for field in columns_of(rows.plan) or ())
     subset: Any = list(map(column, rows.columns)) if has_spellings and not may_have_more(rows.plan) else None
     return rows.unique(subset, maintain_order=not is_sorted_later)
 
 
 def _check_comparable(flag: str, rows: Rows, name: str, remedy: str) -> None:
-    """Refuses a column of objects or the like, in the words of the command line."""
+    """Raises UsageError for ``--sort`` or ``--unique`` if a column's values cannot be compared, such as objects."""
     from mrcore.dataflow.methods.column_checks import check_keys_of, order_of
 
     try:
@@ -217,9 +226,9 @@ def _check_comparable(flag: str, rows: Rows, name: str, remedy: str) -> None:
             check_keys_of(rows.plan, [name])
     except UsageError:
         fields = [field for field in field_names(rows) if field.startswith(f"{name}.")]
-        instead = f", or name a field of it, such as {fields[-1]}" if fields else ""
+        field_hint = f", or name a field of it, such as {fields[-1]}" if fields else ""
         raise UsageError(
-            f"{flag} cannot compare the values of {name!r}, which are not scalar: {remedy}{instead}"
+            f"{flag} cannot compare the values of {name!r}, which are not scalar: {remedy}{field_hint}"
         ) from None
 
 
@@ -228,7 +237,7 @@ def _sorted(rows: Rows, order: Mapping[str, bool]) -> Rows:
 
 
 def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str, bool]) -> Rows:
-    """Returns the sample of the sorted rows. N rows are those that ``sample(n=N)`` returns in random order.
+    """Returns the ``--sample`` of the rows, sorted by ``order``. For a count N, it has the rows of ``sample(n=N)``.
 
     A uniform sample that keeps the order commutes with a stable sort, so only the sample is sorted.
     """
@@ -236,9 +245,11 @@ def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str
 
     size = sample_size(arguments.sample)
     seed = arguments.seed or 0
-    if isinstance(size, float) and not arguments.unique:  # behind a shuffle, sample() calls Python for each row
+    # After the shuffle for --unique, sample() would call Python for each row.
+    if isinstance(size, float) and not arguments.unique:
         return _sorted(rows.sample(size, seed), order)
-    # Native code numbers only rows without other keys of JSON. Fields by which they are sorted become columns for that.
+    # Native code can number rows only if they have no JSON keys outside the schema. Nested fields in the sort key
+    # therefore become columns first.
     names = rows.columns
     if fields := [column(name) for name in order if name not in names]:
         rows = rows.with_columns(*fields)
@@ -248,8 +259,8 @@ def _sorted_sample(rows: Rows, arguments: argparse.Namespace, order: Mapping[str
     rows = rows.with_row_index(position)
     random = column(position).hash(seed % _HASHES)
     if isinstance(size, float):
-        chosen = _sorted(rows.where(random <= int(size * _HASHES) - 1), order)
+        sample = _sorted(rows.where(random <= int(size * _HASHES) - 1), order)
     else:
-        chosen = rows.with_columns(random.alias(rank)).sort_by(rank).limit(size)
-        chosen = _sorted(chosen, {**order, position: False})
-    return chosen.select(*map(column, names))
+        sample = rows.with_columns(random.alias(rank)).sort_by(rank).limit(size)
+        sample = _sorted(sample, {**order, position: False})
+    return sample.select(*map(column, names))

@@ -25,7 +25,7 @@ dialect if it is not the default. To disable type inference, save the output, ed
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore schema``."""
     about = "Print each column's name and type. For CSV and JSON, types are inferred from the first MiB of each file."
     parser = add_verb(verbs, "schema [options] [PATH ...]", "print columns and types", _EXAMPLES, _NOTES, about=about)
     parser.set_defaults(run=run, output=None)
@@ -35,7 +35,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Prints the input's columns, types and CSV dialect, and returns the exit status."""
     import msgspec
 
     from mrcore.cli.printing.json_output import write_json
@@ -53,16 +53,17 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_streams(arguments, closed)
     rows = rows_of(arguments)
     types = types_of((*rows.columns, *rows.inner))
-    types |= {one.name: "json" for one in (*rows.columns, *rows.inner) if one.type == "json"}  # which fits all values
+    # The type json accepts any value.
+    types |= {column.name: "json" for column in (*rows.columns, *rows.inner) if column.type == "json"}
     dialect: dict[str, object] = {**describe(rows.form)} if isinstance(rows.form, Csv) else {}
     separators = _separators_of(rows)
     formats = dict(getattr(rows.form, "formats", ()))
     types = {name: joined_type(kind, formats.get(name, "")) for name, kind in types.items()}
     if arguments.json:
-        columns = [msgspec.structs.replace(one, type=types[one.name]) for one in (*rows.columns, *rows.inner)]
+        columns = [msgspec.structs.replace(column, type=types[column.name]) for column in (*rows.columns, *rows.inner)]
         if separators:
             by_column = {name: options_of(pair) for name, pair in separators.items()}
-            # Readers of this JSON find the separators of the first such column where those of a whole file stand.
+            # Consumers of this JSON expect file-wide separators at the top level, so repeat the first column's there.
             dialect |= {**next(iter(by_column.values())), "separators": by_column}
         write_json({"columns": show_schema(columns), **({"dialect": dialect} if dialect else {})})
     else:
@@ -75,6 +76,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _separators_of(rows: Table) -> dict[str, str]:
-    """Returns the separators that were detected in columns of numbers."""
+    """Returns the decimal and thousands separators that were detected for each numeric column."""
     numbers = {column.name for column in rows.columns if column.type != "string" or column.numbers}
     return {name: pair for name, pair in getattr(rows.form, "separators", ()) if name in numbers}

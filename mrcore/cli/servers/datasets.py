@@ -1,4 +1,4 @@
-"""Makes the dataset of a command's topics, and the sink for its topic or table, after the checks of their usage."""
+"""Builds the datasets that read Kafka topics and the sinks that write topics or tables, from validated options."""
 
 from __future__ import annotations
 
@@ -19,27 +19,32 @@ if TYPE_CHECKING:
 
 
 def use_kafka_config(path: str) -> None:
-    """Makes a file the settings of all clients of this process and its children, or raises UsageError."""
+    """Makes all Kafka clients in this process and its children use a settings file. Raises UsageError if invalid."""
     from mrcore.connectors.kafka.clients import CONFIG_VARIABLE, read_settings
 
     if os.path.exists(path) and not os.path.isfile(path):
-        raise UsageError("--kafka-config needs a regular file, because each client reads it: write the settings to one")
+        raise UsageError(
+            "--kafka-config needs a regular file, because each client reads it: write the settings to a file"
+        )
     read_settings(path)
     os.environ[CONFIG_VARIABLE] = os.path.abspath(path)
 
 
 def read_topics(arguments: argparse.Namespace, *, as_bytes: bool = False) -> Dataset[Any]:
-    """Returns the rows of the topics that are the paths; with ``as_bytes``, each message is the column ``value``."""
+    """Returns a dataset of the topics in ``arguments.paths``.
+
+    With ``as_bytes``, each message is left unparsed in the column ``value``.
+    """
     from mrcore.dataflow.readers.messages import read_kafka
 
     urls = [topic_url(path) for path in arguments.paths]
     types = {"value": "binary"} if as_bytes else types_of(arguments)
-    usual_format = "text" if as_bytes else "jsonl"
+    default_format = "text" if as_bytes else "jsonl"
     avro: dict[str, Any] = {} if arguments.registry is None else {"registry": arguments.registry}
     return read_kafka(
         urls[0].brokers,
         [url.topic for url in urls],
-        format="avro" if avro else arguments.format or usual_format,
+        format="avro" if avro else arguments.format or default_format,
         schema=arguments.schema,
         types=types,
         follow=getattr(arguments, "follow", False),
@@ -54,7 +59,7 @@ def read_topics(arguments: argparse.Namespace, *, as_bytes: bool = False) -> Dat
 
 
 def text_of_topics(arguments: argparse.Namespace) -> Node:
-    """Returns the node whose elements are the messages, or the text of their column ``--field``."""
+    """Returns the plan node that reads Kafka messages as text: whole, or only their column ``--field``."""
     from mrcore.dataflow.expr.expressions import col
     from mrcore.dataflow.methods.column_checks import check_column
     from mrcore.plan.properties import fields_of
@@ -65,14 +70,14 @@ def text_of_topics(arguments: argparse.Namespace) -> Node:
         return read_topics(arguments, as_bytes=True).field("value").plan
     rows = read_topics(arguments)
     types = {column.name: column.type for column in fields_of(rows.plan) or ()}
-    check_column(arguments.field, types)  # rows of JSON may have any key, so field() would count nothing
+    check_column(arguments.field, types)  # JSON rows may have any key, so field() would silently yield nothing
     if types[arguments.field] != "string":
         return rows.select(text=col(arguments.field).cast(str)).field("text").plan
     return rows.field(arguments.field).plan
 
 
 def server_sink(rows: Dataset[Any], arguments: argparse.Namespace) -> Sink:
-    """Returns the end that writes a dataset to the topic or table of ``-o``."""
+    """Returns the sink that writes a dataset to the topic or table named by ``-o``."""
     from mrcore.plan.properties import columns_of
 
     columns = [column.name for column in columns_of(rows.plan) or ()]

@@ -1,4 +1,4 @@
-"""Rewrites the messages of Kafka's and PostgreSQL's connectors for commands: ``create=True`` becomes ``--create``."""
+"""Rewrites Kafka and PostgreSQL connector messages for the command line: ``create=True`` becomes ``--create``."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ _OF_OUTPUTS = {
     r"write_(?:kafka|postgres)\(\) has no column": "the result has no column",
     r"write_kafka\(format='text'\)": "the format text",
     r": select\(\) it$": ": choose another format",
-    r"\bkey=\[([^]]*)\](?![,)])": lambda found: "--output-key " + re.sub(r"['\s]", "", found[1]),
+    r"\bkey=\[([^]]*)\](?![,)])": lambda match: "--output-key " + re.sub(r"['\s]", "", match[1]),
     r"(?<![\w(])key=(?![\w'\[])": "--output-key",
     r"(?<!\S)create=True": "--create",
     r"(?<!\S)invalid_text='(\w+)'": r"--invalid-text \1",
-    r"(?<!\S)delivery='(\w+)'(?!\))": lambda found: "--delivery " + found[1].replace("_", "-"),
+    r"(?<!\S)delivery='(\w+)'(?!\))": lambda match: "--delivery " + match[1].replace("_", "-"),
     r"(?<!\S)config=(?!\S)": "--kafka-config",
     r"\bcheck the user and password$": "check the user, and the password in PGPASSWORD or ~/.pgpass",
     r"\bUSER:PASSWORD@(HOST:PORT/DATABASE, with special characters percent-encoded), or '.*'$": r"USER@\1",
@@ -42,13 +42,13 @@ _OF_INPUTS = {
     r"\bthe reader's format\b": "--format",
     r"(?<!\S)types=(?=[,:]?(?:\s|$))": "--type",
     r"(?<!\S)(format|schema|start|partitions|registry|group|delimiter)=(?:'([^']*)'|(?=[,:]?(?:\s|$)))": (
-        lambda found: f"--{found[1]} {found[2] or ''}".rstrip()
+        lambda match: f"--{match[1]} {match[2] or ''}".rstrip()
     ),
 }
 
 
 def as_flags(text: str, *, of_inputs: bool = True) -> str:
-    """Returns a message with flags in place of the arguments of writers, and with ``of_inputs`` of readers too."""
+    """Returns a message with writers' Python arguments replaced by flags; with ``of_inputs``, also readers'."""
     for pattern, flag in (_OF_OUTPUTS | _OF_INPUTS if of_inputs else _OF_OUTPUTS).items():
         text = re.sub(pattern, flag, text)  # type: ignore[call-overload]
     return text
@@ -56,7 +56,10 @@ def as_flags(text: str, *, of_inputs: bool = True) -> str:
 
 @contextlib.contextmanager
 def naming_flags(arguments: argparse.Namespace) -> Iterator[None]:
-    """Applies :func:`as_flags` to the notes and errors of a command. A user's own code keeps its readers' arguments."""
+    """Rewrites the notes and errors of the enclosed block to name command-line flags instead of Python arguments.
+
+    For a user's Python job, reader arguments are left alone, because the user's code passes them.
+    """
 
     def rewrite(text: str) -> str:
         return as_flags(text, of_inputs="job_arguments" not in arguments)

@@ -1,4 +1,4 @@
-"""Checks that the topics, databases and options of a command line fit together. It connects to nothing."""
+"""Validates the Kafka and PostgreSQL URLs and options of a command line, without connecting to a server."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from mrcore.cli.parser import parser_of
 from mrcore.errors import UsageError, shown
 
 PARTITIONS_MAX = 1 << 20
-_PLACES = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")  # metavars
+# The metavars of arguments that take a path or a URL.
+_PLACES = ("PATH", "FILE", "DIR", "STATE", "VIEW", "DIR|URL", "JOB.py[:NAME]", "PATH=WEIGHT", "FILE|NAME")
 _OF_FILE_INPUTS: dict[str, object] = {
     **dict.fromkeys(("quote", "escape", "comment", "decimal", "thousands", "header", "skip_lines")),
     **dict.fromkeys(("lazy_quotes", "skip_spaces")),
@@ -33,7 +34,7 @@ _OF_FILE_INPUTS: dict[str, object] = {
     "errors": "strict",
     "duplicates": "error",
 }
-"""Options that topics do not have, and their defaults."""
+"""The input options that apply to files but not to topics, with their defaults."""
 _OF_FILE_OUTPUTS: dict[str, object] = {
     **dict.fromkeys(("overwrite", "resume", "single", "plain_types", "escape_formulas", "detach"), False),
     "reducers": None,
@@ -47,25 +48,25 @@ _NOUNS = {KAFKA: "a topic", POSTGRES: "a database"}
 
 
 def check_servers(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
-    """Raises UsageError if they do not, or if an argument has a password.
+    """Raises UsageError if the Kafka or PostgreSQL arguments are inconsistent, or if a URL contains a password.
 
     Args:
-        parser: of the whole command line.
+        parser: the top-level parser.
     """
-    own = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
-    places = [
+    command_parser = parser_of(parser, (arguments.verb, getattr(arguments, "action", None)))
+    server_urls = [
         (action, str(value))
-        for action in own._actions
-        for given in [getattr(arguments, action.dest, None)]
-        for value in (given if isinstance(given, list) else [given])
+        for action in command_parser._actions
+        for argument in [getattr(arguments, action.dest, None)]
+        for value in (argument if isinstance(argument, list) else [argument])
         if server_kind(value) and action.metavar in _PLACES
     ]
-    for _, url in places:  # first, because other messages show the URL
+    for _, url in server_urls:  # first, because other messages show the URL
         refuse_password(url)
     if getattr(arguments, "registry", None) is not None:
         check_registry(arguments.registry)
-    for action, url in places:
-        _check_place(own.prog, action, url, arguments)
+    for action, url in server_urls:
+        _check_place(command_parser.prog, action, url, arguments)
     if "metadata_prefix" in arguments:
         _check_input(arguments)
     if "format_flag" in arguments:
@@ -73,6 +74,7 @@ def check_servers(parser: argparse.ArgumentParser, arguments: argparse.Namespace
 
 
 def _check_place(command: str, action: argparse.Action, url: str, arguments: argparse.Namespace) -> None:
+    """Raises UsageError unless the argument ``action`` of ``command`` may be the given topic or database URL."""
     kind = server_kind(url)
     if action.metavar == "DIR|URL" or (action.dest == "output" and "format_flag" in arguments):
         return
@@ -92,16 +94,17 @@ def _check_place(command: str, action: argparse.Action, url: str, arguments: arg
 
 
 def _check_input(arguments: argparse.Namespace) -> None:
+    """Raises UsageError if the input topics conflict with each other, with input files or with the options."""
     topics = [topic_url(path) for path in arguments.paths if server_kind(path)]
     if not topics:
         formats = [f"--format {arguments.format}"] if arguments.format in MESSAGE_FORMATS else []
         if flags := [*given_flags(arguments, TOPIC_INPUT), *formats]:
             raise UsageError(f"{flags[0]} applies only to a topic, such as {TOPIC_FORM}: remove it")
         return
-    if "left_on" not in arguments:  # a join has two inputs, and gives the options of files to the one that is a file
+    if "left_on" not in arguments:  # a join may mix a topic and a file; file options then apply to the file
         if len(topics) < len(arguments.paths):
             raise UsageError("a topic and files cannot be one input: run a command for each, or use union() in Python")
-        if other := next((one for one in topics if sorted(one.brokers) != sorted(topics[0].brokers)), None):
+        if other := next((topic for topic in topics if sorted(topic.brokers) != sorted(topics[0].brokers)), None):
             raise UsageError(f"the topics of one input need the same brokers: {topics[0]} and {other}: correct one")
     if len(topics) == len(arguments.paths):
         _check_format(arguments)
@@ -113,6 +116,7 @@ def _check_input(arguments: argparse.Namespace) -> None:
 
 
 def _check_format(arguments: argparse.Namespace) -> None:
+    """Rejects the input format options that do not apply to a topic."""
     if flag := _changed(arguments, _OF_FILE_INPUTS):
         remedy = "name the columns with --schema" if flag == "--header" else "remove it"
         raise UsageError(f"{flag} applies only to files, not to a topic: {remedy}")
@@ -123,11 +127,12 @@ def _check_format(arguments: argparse.Namespace) -> None:
 
 
 def _check_output(arguments: argparse.Namespace) -> None:
+    """Raises UsageError if the output options do not suit the kind of output: files, a topic or a database."""
     kind = server_kind(arguments.output)
     form = output_format(arguments)
-    for other, names in _ONLY_FOR.items():
-        if kind != other and (flags := given_flags(arguments, names)):
-            raise UsageError(f"{flags[0]} applies only to -o {_FORMS[other]}: remove it")
+    for server, names in _ONLY_FOR.items():
+        if kind != server and (flags := given_flags(arguments, names)):
+            raise UsageError(f"{flags[0]} applies only to -o {_FORMS[server]}: remove it")
     if not kind:
         if flags := [
             *given_flags(arguments, SERVER_OUTPUT),
@@ -144,7 +149,9 @@ def _check_output(arguments: argparse.Namespace) -> None:
             raise UsageError(f"{arguments.format_flag} {form} applies only to files: write jsonl, csv or text")
         is_stream = getattr(arguments, "state", None) is not None or getattr(arguments, "follow", False)
         if arguments.delivery == "exactly-once" and not is_stream:
-            raise UsageError("a batch job writes to a topic at least once: remove --delivery, or run a stream")
+            raise UsageError(
+                "a batch job supports only at-least-once delivery to a topic: remove --delivery, or run a stream"
+            )
         return
     if database_url(arguments.output).below or arguments.table is None:
         raise UsageError(f"a database needs the name of a table: write -o {DATABASE_FORM} --table NAME")
@@ -153,8 +160,8 @@ def _check_output(arguments: argparse.Namespace) -> None:
 
 
 def _changed(arguments: argparse.Namespace, defaults: dict[str, object]) -> str:
-    """Returns the flag of the first of these options that the user has given; empty if there is none."""
-    name = next((name for name, usual in defaults.items() if getattr(arguments, name, usual) != usual), "")
+    """Returns the flag of the first option in ``defaults`` whose value differs from its default, or ""."""
+    name = next((name for name, default in defaults.items() if getattr(arguments, name, default) != default), "")
     return name and f"--{name.replace('_', '-')}"
 
 
@@ -165,13 +172,13 @@ def output_format(arguments: argparse.Namespace) -> str | None:
 
 
 def partition_numbers(text: str | None) -> list[int] | None:
-    """Returns the numbers of ``--partitions``, or raises UsageError."""
+    """Parses a ``--partitions`` value such as ``0,4-7`` into a list. Raises UsageError if it is invalid."""
     if text is None:
         return None
     numbers: list[int] = []
     for part in text.split(","):
-        found = re.fullmatch(r"\s*([0-9]{1,7})(?:-([0-9]{1,7}))?\s*", part)
-        span = range(int(found[1]), int(found[2] or found[1]) + 1) if found else range(0)
+        match = re.fullmatch(r"\s*([0-9]{1,7})(?:-([0-9]{1,7}))?\s*", part)
+        span = range(int(match[1]), int(match[2] or match[1]) + 1) if match else range(0)
         if not 0 < len(span) <= PARTITIONS_MAX - len(numbers):
             raise UsageError(f"invalid --partitions {shown(text)}: write numbers and ranges, such as 0,4-7")
         numbers += span

@@ -32,7 +32,7 @@ Unless --no-bundles is given, anyone who may submit a job can run any code as th
 Jobs reach the URLs under an --allow with the credentials in the service's environment, and with its --store settings.
 
 servers for --allow:
-  kafka://HOST:PORT[,HOST:PORT]          all topics, but for internal ones
+  kafka://HOST:PORT[,HOST:PORT]          all topics, except internal ones
   kafka://HOST:PORT[,HOST:PORT]/TOPIC    one topic
   registry+https://HOST:PORT             a schema registry
   postgresql://USER@HOST:PORT/DATABASE   all tables; add /TABLE for one
@@ -46,20 +46,22 @@ mrcore serve --allow /data --listen 0.0.0.0 --host jobs.example.org \\
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore serve``."""
     summary = "run the job service: an HTTP API and a dashboard"
     parser = add_command(verbs, "serve [options]", summary, _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run)
     common = parser.common
-    where = parser.group("network")
-    what = parser.group("job")
-    much = parser.group("limit")
+    network = parser.group("network")
+    jobs = parser.group("job")
+    limits = parser.group("limit")
     common.add_argument(
         "--allow", action="append", default=[], metavar="DIR|URL", help="jobs may read and write here (default: .)"
     )
-    add_store(what)
-    add_kafka_config(what)
-    common.add_argument("--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="default: 127.0.0.1:7463")
+    add_store(jobs)
+    add_kafka_config(jobs)
+    common.add_argument(
+        "--listen", default="127.0.0.1", metavar="HOST[:PORT]", help="address to listen on (default: 127.0.0.1:7463)"
+    )
     common.add_argument(
         "--views",
         action="append",
@@ -69,39 +71,43 @@ def add_parser(verbs: Commands) -> None:
     )
     add_state(common)
     add_verbose(parser)
-    where.add_argument("--tls-cert", metavar="FILE", help="serve HTTPS with this certificate")
-    where.add_argument("--tls-key", metavar="FILE", help="its private key")
-    where.add_argument("--host", action="append", default=[], metavar="NAME", help="accept requests for this host name")
-    where.add_argument(
+    network.add_argument("--tls-cert", metavar="FILE", help="serve HTTPS with this certificate")
+    network.add_argument("--tls-key", metavar="FILE", help="the certificate's private key")
+    network.add_argument(
+        "--host", action="append", default=[], metavar="NAME", help="accept requests for this host name"
+    )
+    network.add_argument(
         "--behind-proxy",
         action="append",
         default=[],
         metavar="NAME[:PORT]",
         help="a reverse proxy that terminates TLS",
     )
-    what.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
-    what.add_argument("--no-bundles", action="store_true", help="reject uploaded code, score, rewrite and streaming")
-    what.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
-    what.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
-    much.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
-    much.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
-    much.add_argument("--queued", type=int, default=10_000, metavar="N", help="queued jobs (default: 10000)")
-    much.add_argument("--streams", type=int, default=8, metavar="N", help="concurrent streams (default: 8)")
-    much.add_argument(
+    jobs.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
+    jobs.add_argument("--no-bundles", action="store_true", help="reject uploaded code, score, rewrite and streaming")
+    jobs.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
+    jobs.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
+    limits.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
+    limits.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
+    limits.add_argument("--queued", type=int, default=10_000, metavar="N", help="queued jobs (default: 10000)")
+    limits.add_argument("--streams", type=int, default=8, metavar="N", help="concurrent streams (default: 8)")
+    limits.add_argument(
         "--max-restarts", type=int, default=5, metavar="N", help="consecutive restarts of a stream (default: 5)"
     )
-    much.add_argument("--rate", type=float, default=500, metavar="N", help="writes per second per token (default: 500)")
-    much.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="jobs in history (default: 100000)")
-    much.add_argument("--keep-for", default="90d", metavar="TIME", help="retention of finished jobs (default: 90d)")
+    limits.add_argument(
+        "--rate", type=float, default=500, metavar="N", help="writes per second per token (default: 500)"
+    )
+    limits.add_argument("--keep-jobs", type=int, default=100_000, metavar="N", help="jobs in history (default: 100000)")
+    limits.add_argument("--keep-for", default="90d", metavar="TIME", help="retention of finished jobs (default: 90d)")
 
 
 def add_state(group: argparse._ActionsContainer) -> None:
-    """Adds the option that says where the service keeps its state."""
+    """Adds ``--state``, the base directory for the service's state."""
     group.add_argument("--state", metavar="DIR", help="overrides $XDG_STATE_HOME (default: ~/.local/state)")
 
 
 def use_state(arguments: argparse.Namespace) -> None:
-    """Does what that option says, for this process and those that it starts."""
+    """Applies ``--state`` to this process and its children, by setting ``$XDG_STATE_HOME``."""
     if arguments.state is not None:
         os.environ["XDG_STATE_HOME"] = os.path.abspath(arguments.state)
 
@@ -120,8 +126,8 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
         raise UsageError(f"the service needs {error.name}: {install_advice('service')}") from error
     use_state(arguments)
-    address, *more = parse_addresses(arguments.listen, PORT)
-    if more or (arguments.tls_cert is None) != (arguments.tls_key is None):
+    address, *extra_addresses = parse_addresses(arguments.listen, PORT)
+    if extra_addresses or (arguments.tls_cert is None) != (arguments.tls_key is None):
         raise UsageError("give one --listen address, and both or neither of --tls-cert and --tls-key")
     endpoint = resolve(address)[0]
     settings = _settings(arguments, address)
@@ -141,26 +147,28 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         service = HttpService(settings, listen_options, note)
         note(f"listens at {service.url}; jobs may use {', '.join(map(shown, settings.roots))}")
         note(f"the admin's token is in {shown(service.folder)}/token")
-        proxied = f"https://{settings.proxies[0]}" if settings.proxies else ""
-        write_out(f"{public_url(service.url, proxied)}login?code={service.code}")  # a secret, so not in the log
+        proxy_url = f"https://{settings.proxies[0]}" if settings.proxies else ""
+        write_out(f"{public_url(service.url, proxy_url)}login?code={service.code}")  # a secret, so not in the log
         return service
 
     return serve(arguments, start)
 
 
-def _listen(scheme: str, address: Address, endpoint: Endpoint, names: list[str]) -> tuple[socket.socket, str]:
+def _listen(scheme: str, address: Address, endpoint: Endpoint, host_names: list[str]) -> tuple[socket.socket, str]:
+    """Opens the listening socket. Returns it together with the service's base URL."""
     from mrcore.net.addresses import Address, listen_at
 
     try:
-        listening = listen_at(endpoint)
+        listener = listen_at(endpoint)
     except OSError as error:
         raise MrcoreError(f"cannot listen: {endpoint}: {reason(error)}: name another port with --listen") from error
     is_everywhere = address.host in ("0.0.0.0", "::")
-    host = names[0] if names and scheme == "https" else "localhost" if is_everywhere else address.host
-    return listening, f"{scheme}://{Address(host, listening.getsockname()[1])}"
+    host = host_names[0] if host_names and scheme == "https" else "localhost" if is_everywhere else address.host
+    return listener, f"{scheme}://{Address(host, listener.getsockname()[1])}"
 
 
 def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
+    """Validates the options of ``mrcore serve``, and returns the service's settings."""
     from mrcore.base.config import parse_size
     from mrcore.cli.service.submitted_verbs import grammar
     from mrcore.resources import available_memory
@@ -176,8 +184,8 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
     for name in (*arguments.host, *arguments.behind_proxy):
         if "/" in name or "*" in name or not name:
             raise UsageError(f"invalid host name: {shown(name)}: write one such as jobs.example.org")
-    own = f"[{address.host}]" if ":" in address.host else address.host
-    hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [own])]
+    listen_host = f"[{address.host}]" if ":" in address.host else address.host
+    hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [listen_host])]
     return Settings(
         grammar(),
         _roots(arguments.allow or ["."]),
@@ -191,8 +199,8 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
         keep_jobs=arguments.keep_jobs,
         restarts_max=arguments.max_restarts,
         keep_s=parse_duration(arguments.keep_for, "--keep-for") / 1e6,
-        hosts=tuple([one.lower() for one in hosts]),
-        proxies=tuple([one.lower().removesuffix(":443") for one in arguments.behind_proxy]),
+        hosts=tuple([host.lower() for host in hosts]),
+        proxies=tuple([proxy.lower().removesuffix(":443") for proxy in arguments.behind_proxy]),
         is_secure=arguments.tls_cert is not None or bool(arguments.behind_proxy),
         rate=arguments.rate,
         views=tuple(map(os.path.abspath, arguments.views)),
@@ -200,45 +208,55 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
 
 
 def _check_border(settings: Settings, arguments: argparse.Namespace) -> None:
-    """Refuses roots in which a verb could write code that then runs, or read a secret with which to run some."""
+    """Rejects ``--allow`` roots that would let a submitter run code despite ``--no-bundles``.
+
+    In such a root, a job could overwrite code that runs later, or read a secret that permits running code.
+    """
     import mrcore
     from mrcore.net.tokens import FILE_VARIABLE, usual_file
     from mrcore.service.allowed import is_under
 
-    places: dict[str, Iterable[str | None]] = {
+    sensitive_paths: dict[str, Iterable[str | None]] = {
         "--jobs-dir": [settings.jobs_dir],
         "mrcore": mrcore.__path__,
         "Python": [sys.prefix, sys.base_prefix],
-        "a folder of Python's modules": [one or "." for one in sys.path],
-        "the home folder": [os.path.expanduser("~")],
-        "a file of tokens": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
+        "a Python module directory": [entry or "." for entry in sys.path],
+        "the home directory": [os.path.expanduser("~")],
+        "a token file": [arguments.token_file, os.environ.get(FILE_VARIABLE), os.fsdecode(usual_file())],
         "--tls-key": [arguments.tls_key],
         "Kafka's settings": [os.environ.get("MRCORE_KAFKA_CONFIG")],
-        "a file of libpq": [os.environ.get(name) for name in ("PGPASSFILE", "PGSERVICEFILE", "PGSSLKEY")],
+        "a libpq file": [os.environ.get(name) for name in ("PGPASSFILE", "PGSERVICEFILE", "PGSSLKEY")],
     }
-    for root, (what, paths) in itertools.product(settings.roots, places.items()):
+    for root, (description, paths) in itertools.product(settings.roots, sensitive_paths.items()):
         for path in map(os.path.realpath, filter(None, paths)):
-            if is_under(path, root) or (what == "--jobs-dir" and is_under(root, path)):
-                where = f"--allow {shown(root)} and {what}, {shown(path)}"
-                raise UsageError(f"submitters could run code despite --no-bundles: {where}: allow only data")
+            if is_under(path, root) or (description == "--jobs-dir" and is_under(root, path)):
+                overlap = f"--allow {shown(root)} overlaps {description}, {shown(path)}"
+                raise UsageError(
+                    f"submitters could run code despite --no-bundles: {overlap}: allow only data directories"
+                )
 
 
-def _roots(given: list[str]) -> tuple[str, ...]:
+def _roots(locations: list[str]) -> tuple[str, ...]:
+    """Returns the normalized ``--allow`` values, with directories before URLs."""
     from mrcore.base.urls import is_url
     from mrcore.service.allowed import allowed_prefix
 
-    roots = [allowed_prefix(one) if is_url(one) else _folder(one, "--allow") for one in given]
-    return tuple(sorted(roots, key=is_url))  # jobs run in the first folder
+    roots = [allowed_prefix(location) if is_url(location) else _folder(location, "--allow") for location in locations]
+    return tuple(sorted(roots, key=is_url))  # jobs run in the first directory
 
 
-def _folder(given: str, option: str) -> str:
-    path = os.path.realpath(given)
+def _folder(directory: str, option: str) -> str:
+    """Returns the real path of a directory passed to ``option``, which must exist and have a printable name."""
+    path = os.path.realpath(directory)
     if not os.path.isdir(path) or shown(path) != path:
-        raise InputError(f"not a directory, or its name is not printable: {shown(given)}: name another with {option}")
+        raise InputError(
+            f"not a directory, or its name is not printable: {shown(directory)}: name another with {option}"
+        )
     return path
 
 
 def _cluster(arguments: argparse.Namespace) -> tuple[str, ...]:
+    """Validates the cluster options, and returns them as command-line arguments for jobs; empty without a cluster."""
     if arguments.coordinator is None:
         if arguments.token_file is not None:
             raise UsageError("--token-file requires --coordinator: for service tokens, see 'mrcore token new --help'")
@@ -248,6 +266,6 @@ def _cluster(arguments: argparse.Namespace) -> tuple[str, ...]:
     from mrcore.wire.greetings import Role
 
     parse_addresses(arguments.coordinator, COORDINATOR_PORT)
-    TokenSource(os.fsencode(arguments.token_file or "")).for_dialler(Role.DRIVER)  # else each job would find it out
+    TokenSource(os.fsencode(arguments.token_file or "")).for_dialler(Role.DRIVER)  # fail now rather than in every job
     token = [] if arguments.token_file is None else [f"--token-file={os.path.abspath(arguments.token_file)}"]
     return (f"--coordinator={arguments.coordinator}", *token)
