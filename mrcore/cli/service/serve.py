@@ -162,8 +162,12 @@ def _listen(scheme: str, address: Address, endpoint: Endpoint, host_names: list[
         listener = listen_at(endpoint)
     except OSError as error:
         raise MrcoreError(f"cannot listen: {endpoint}: {reason(error)}: name another port with --listen") from error
-    is_everywhere = address.host in ("0.0.0.0", "::")
-    host = host_names[0] if host_names and scheme == "https" else "localhost" if is_everywhere else address.host
+    if host_names and scheme == "https":
+        host = host_names[0]
+    elif address.host in ("0.0.0.0", "::"):
+        host = "localhost"
+    else:
+        host = address.host
     return listener, f"{scheme}://{Address(host, listener.getsockname()[1])}"
 
 
