@@ -1,7 +1,7 @@
-"""A library of protocols, which does no I/O. The running cluster, which uses them, is :mod:`mrcore.distributed`.
+"""Distributed protocols as state machines without I/O, on which :mod:`mrcore.distributed` builds the cluster.
 
-With these protocols, machines agree on causes, state and places without one that knows everything. Nothing here reads a
-clock, a socket or a file. Each block can be used alone:
+The protocols let machines agree on causality, shared state and key placement without a central node. Nothing here reads
+a clock, a socket or a file. Each one can be used alone:
 
 >>> from mrcore.cluster import HybridClock
 >>> clock = HybridClock()
@@ -9,9 +9,14 @@ clock, a socket or a file. Each block can be used alone:
 >>> before < clock.stamp(now_ms=900)                  # this machine's clock was set back
 True
 
-``clocks`` has stamps that keep causes before effects. ``crdt`` has state that many replicas change at once.
-``membership`` finds out who is there and who lives. ``chord`` is a ring that finds who has a key. ``raft`` is a log on
-which several nodes agree, and ``pbft`` one on which they agree though some of them lie.
+The subpackages:
+
+- ``clocks``: timestamps that order causes before their effects.
+- ``crdt``: replicated data types that many replicas update concurrently.
+- ``membership``: SWIM gossip membership and failure detection.
+- ``chord``: a distributed hash table that finds the owner of a key.
+- ``raft``: a replicated log that tolerates crashes.
+- ``pbft``: a replicated log that also tolerates Byzantine (arbitrarily faulty) nodes.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""A ring of nodes that finds who has a key, with no node that knows everything.
+"""Chord: a ring of nodes that finds the owner of a key without a central directory.
 
-Read in this order: ``identifiers`` (the circle, and who is on it), ``messages``, ``actions`` (what comes out),
-``questions`` (whom a node waits for), ``node`` (how the ring is kept), ``search`` (how a key is found),
-``values`` (what members keep).
+Read in this order: ``identifiers`` (positions and members), ``messages``, ``actions`` (a node's outputs), ``questions``
+(pending requests), ``node`` (ring maintenance), ``search`` (lookups), ``values`` (replicated storage). ``config`` has
+the settings. Unlike in :mod:`mrcore.cluster.membership`, a node needs to know only a few other nodes.
 """

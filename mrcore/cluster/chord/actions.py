@@ -1,4 +1,4 @@
-"""What a node of a ring wants done, in this order."""
+"""The actions that a Chord node returns, which the caller performs in order."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from mrcore.cluster.chord.messages import Message
 
 
 class TimerKind(enum.Enum):
-    """What a node waits for."""
+    """The purpose of a timer."""
 
-    STABILISE = "stabilise"  # the next look at its successor
-    ANSWER = "answer"  # to a question
-    ABANDON = "abandon"  # the end of its patience, while others wait for it
+    STABILISE = "stabilise"  # starts the next stabilisation round
+    ANSWER = "answer"  # a request has timed out
+    ABANDON = "abandon"  # abandons a request that keeps other nodes waiting
 
 
 class Action(msgspec.Struct, frozen=True, gc=False):
@@ -29,7 +29,7 @@ class Send(Action, frozen=True):
 
 
 class SetTimer(Action, frozen=True):
-    """Call :meth:`ChordNode.handle_timer` with this kind and number after a time. No timer has to be cancelled."""
+    """Call :meth:`ChordNode.handle_timer` with this kind and number after a delay. Timers need no cancelling."""
 
     kind: TimerKind
     number: int
@@ -37,43 +37,46 @@ class SetTimer(Action, frozen=True):
 
 
 class ReportMembership(Action, frozen=True):
-    """The node is a member of the ring now; or it is none, and may join through another contact."""
+    """Reports whether the node is now a member of the ring. If not, it may join through another contact."""
 
     is_member: bool
 
 
 class EndLookup(Action, frozen=True):
-    """Here is who has a key."""
+    """The result of a lookup: the owner of a position on the ring."""
 
-    number: int  # as look_up() returned it
+    number: int  # as passed to look_up()
     place: int
-    owner: Member | None  # None: nobody who could know more has answered
-    successors: tuple[Member, ...] = ()  # of the owner, who have its replicas
-    hops: int = 0  # members that answered on the way, the owner too
-    timeouts: int = 0  # members that did not
+    owner: Member | None  # None if no member that could continue the lookup replied
+    successors: tuple[Member, ...] = ()  # the owner's successors, which hold its replicas
+    hops: int = 0  # the members that replied, including the owner
+    timeouts: int = 0  # the members that did not reply
 
 
 class EndVisit(Action, frozen=True):
-    """The neighbours of a member, as it says."""
+    """The result of a visit: the neighbours that a member reported."""
 
-    number: int  # as in visit()
+    number: int  # as passed to visit()
     member: Member
-    predecessor: Member | None  # None: it is none, or has not answered
+    predecessor: Member | None  # None if the visited node is not a member or did not reply
     successors: tuple[Member, ...] = ()
 
 
 class EndWrite(Action, frozen=True):
-    """A value is kept on so many hosts; if these are fewer than asked for, it may be lost with them."""
+    """The result of a write: the number of hosts that stored the value.
 
-    number: int  # as in write()
+    If there are fewer than requested, the value may be lost when those hosts fail.
+    """
+
+    number: int  # as passed to write()
     place: int
     hosts: int
 
 
 class EndRead(Action, frozen=True):
-    """What the ring has at a place."""
+    """The result of a read: the value stored at a position on the ring."""
 
-    number: int  # as in read()
+    number: int  # as passed to read()
     place: int
-    state: bytes | None  # None: nothing
-    hosts: int  # that have answered; 0: nobody knows whether there is something
+    state: bytes | None  # None if no value was found
+    hosts: int  # the hosts that replied; if 0, it is unknown whether a value exists

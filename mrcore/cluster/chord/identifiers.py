@@ -1,6 +1,7 @@
-"""The circle of identifiers: numbers from 0 to 2**64 - 1, behind the last of which comes 0 again.
+"""Chord's identifier circle: the numbers from 0 to 2**64 - 1, wrapping around to 0.
 
-Each member has a place on it, and so has each key. A key belongs to the first member at its place or behind it.
+Each member and each key has a position on the circle, called ``place`` in the API. A key belongs to the first member at
+or after its position.
 """
 
 from __future__ import annotations
@@ -9,42 +10,42 @@ import hashlib
 from typing import NamedTuple
 
 BITS = 64
-"""With 10,000 members, two have the same place in one ring of 400 billion."""
+"""The width of an identifier. With 10,000 members, the chance of a collision is 1 in 400 billion."""
 SIZE = 1 << BITS
 
 
 class Member(NamedTuple):
-    """A process on the circle, as others know it. Make one with :func:`make_member`."""
+    """The identity of a process on the ring. Create it with :func:`make_member`."""
 
     id: int
-    name: str  # where messages reach it; empty: nobody, see drop_first()
-    host: str  # what it dies with
+    name: str  # the address for messages; empty for a placeholder, see drop_first()
+    host: str  # the failure domain: members on one host fail together
 
 
 def make_member(name: str, host: str, incarnation: int) -> Member:
-    """Returns a member at the place that its name and incarnation give it.
+    """Returns a member whose position is the hash of its name and incarnation.
 
-    A process that starts again has another incarnation. So it has another place, and nobody takes it for the old one.
+    A restarted process has a new incarnation and so a new position, and cannot be mistaken for the old process.
     """
     return Member(place_of(f"{incarnation} {name}".encode()), name, host)
 
 
 def place_of(key: bytes) -> int:
-    """Returns the place of a key."""
+    """Returns the position of a key on the ring."""
     return int.from_bytes(hashlib.blake2b(key, digest_size=BITS // 8).digest())
 
 
 def between(start: int, place: int, end: int) -> bool:
-    """Whether one comes by a place on the way from a start to an end, neither of which counts.
+    """Returns whether ``place`` lies strictly between ``start`` and ``end``, going clockwise around the ring.
 
-    From a place to itself the way is all around the circle: everything else is between.
+    If ``start`` equals ``end``, the interval covers every other position.
     """
     return start < place < end if start < end else place > start or place < end
 
 
 def drop_first(members: tuple[Member, ...]) -> tuple[Member, ...]:
-    """Returns the list without its first entry, and with one more at its end that stands for nobody.
+    """Returns a successor list without its first entry, padded at the end with a placeholder.
 
-    It is one place behind the last one, so no member can be between the two. Its name is empty.
+    The placeholder has an empty name. Its position directly follows the last entry, so no member can lie between them.
     """
     return (*members[1:], Member((members[-1].id + 1) % SIZE, "", ""))

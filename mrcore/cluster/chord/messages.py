@@ -1,18 +1,18 @@
-"""What nodes of a ring say to each other. Each message is for one member: a process that is another one by now says so.
+"""The messages between Chord nodes. Each is addressed to one incarnation of a member.
 
 ================  =====================================================================
-question          answers
+request           replies
 ================  =====================================================================
 :class:`Ping`     :class:`Alive`
 :class:`AskState` :class:`State`, or :class:`Busy`
 :class:`AskStep`  :class:`Step`
-:class:`Store`    :class:`Alive`, when the value is kept
+:class:`Store`    :class:`Alive`, once the value is stored
 :class:`Fetch`    :class:`Value`
 :class:`Check`    :class:`Alive`
-any               :class:`NotMember`, from who has left, or came back as somebody else
+any               :class:`NotMember`, from a node that has left or restarted
 ================  =====================================================================
 
-:class:`Notice` has no answer.
+:class:`Notice` has no reply.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ import msgspec
 from mrcore.cluster.chord.identifiers import SIZE, Member
 from mrcore.errors import ProtocolError
 
-NEIGHBOURS_MAX = 64  # members that one answer names, of each kind
+NEIGHBOURS_MAX = 64  # the limit per reply for each kind of member (successors, closer nodes)
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
@@ -32,60 +32,60 @@ class Message(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
 
     sender: Member
     to: Member
-    number: int  # of the question, by who asked it; 0: a notice
+    number: int  # the request ID, chosen by the requester; 0 for a Notice
 
 
 class Ping(Message, frozen=True):
-    """Are you there?"""
+    """Checks whether the receiver is alive."""
 
 
 class AskState(Message, frozen=True):
-    """Who are your neighbours? The answer may change who the sender's are."""
+    """Requests the receiver's neighbours, from which the sender may update its own."""
 
 
 class AskStep(Message, frozen=True):
-    """How do I come closer to a place?"""
+    """Requests the next hops of a lookup for a position."""
 
     place: int
 
 
 class Store(Message, frozen=True):
-    """Join this to what you have at a place."""
+    """Asks the receiver to merge a state into its value at a position."""
 
     place: int
     state: bytes
 
 
 class Fetch(Message, frozen=True):
-    """What do you have at a place?"""
+    """Requests the receiver's value at a position."""
 
     place: int
 
 
 class Check(Message, frozen=True):
-    """Others have the value at a place. If you have it too, see whether you need to."""
+    """Asks the receiver to check whether it still needs its copy of a value that enough other members hold."""
 
     place: int
 
 
 class Notice(Message, frozen=True):
-    """You are my successor."""
+    """Notifies the receiver that it is the sender's successor (``notify`` in the Chord paper)."""
 
 
 class Answer(Message, frozen=True):
-    """Base of all answers."""
+    """Base of all replies."""
 
 
 class Alive(Answer, frozen=True):
-    """I am there."""
+    """Acknowledges a request."""
 
 
 class NotMember(Answer, frozen=True):
-    """Whom you asked is not in the ring."""
+    """Replies that the addressed member is not in the ring."""
 
 
 class Busy(Answer, frozen=True):
-    """I am there, but my neighbours may be about to change. Ask again."""
+    """Replies that the member's neighbours may be about to change, so the request must be retried."""
 
 
 class State(Answer, frozen=True):
@@ -96,15 +96,15 @@ class State(Answer, frozen=True):
 
 
 class Step(Answer, frozen=True):
-    """The neighbours of a member, and who may know more of the place."""
+    """One hop of a lookup: a member's neighbours, and the members that it knows closer to the target."""
 
     predecessor: Member
     successors: tuple[Member, ...]
-    closer: tuple[Member, ...]  # before the place, the closest first
+    closer: tuple[Member, ...]  # members that precede the target, closest first
 
 
 class Value(Answer, frozen=True):
-    """What a member has at a place; None: nothing."""
+    """A member's value at the requested position, or None if it has no value there."""
 
     state: bytes | None
 
@@ -118,7 +118,7 @@ def decode(payload: bytes) -> Message:
     """Returns the message that a peer sent.
 
     Raises:
-        ProtocolError: it is none, or a number in it is no place.
+        ProtocolError: the payload is not a valid message, has too many members, or has a position out of range.
     """
     try:
         message: Message = _decode(payload)
@@ -133,7 +133,7 @@ def decode(payload: bytes) -> Message:
 
 def members_in(message: Message) -> tuple[Member, ...]:
     """Returns all members that a message names."""
-    named: tuple[Member, ...] = (message.sender, message.to)
+    members: tuple[Member, ...] = (message.sender, message.to)
     if isinstance(message, State | Step):
-        named = (*named, message.predecessor, *message.successors)
-    return (*named, *message.closer) if isinstance(message, Step) else named
+        members = (*members, message.predecessor, *message.successors)
+    return (*members, *message.closer) if isinstance(message, Step) else members

@@ -1,14 +1,14 @@
-"""A node of a ring: how it joins, and how the ring stays one ring while members come and die.
+"""A Chord node: joining the ring, and keeping it a single ring while members join and fail.
 
-The protocol of 2001 and 2003 can end with two rings, or with none. This is the one that was proved correct: Zave,
-"Reasoning about Identifier Spaces: How to Make Chord Correct", IEEE Transactions on Software Engineering, December 2017
-(arXiv 1610.01140). It needs two things of its surroundings. Who counts as dead is dead: a member answers one of
-``tries`` questions. And of the successors of a member, one is always alive.
+The protocol published in 2001 and 2003 can end up with two rings, or with none. This module implements the version that
+was proved correct: Zave, "Reasoning about Identifier Spaces: How to Make Chord Correct", IEEE Transactions on Software
+Engineering, December 2017 (arXiv 1610.01140). It makes two assumptions. Failure detection is accurate: a live member
+replies to at least one of ``tries`` requests. And every successor list always contains a live member.
 
-The proof takes a question, its answer and what changes by it for one step. So a node whose successors may be about to
-change tells nobody who they are; it says that it is busy. If all nodes ask their successors at the same time, all are
-busy, and each waits for the next one. So a node that others wait for gives up after a while, which is random, and asks
-again later.
+The proof treats a request, its reply and the resulting update as one atomic step. So a node whose successors may be
+about to change does not reveal them, and replies ``Busy``. If all nodes query their successors at once, each waits for
+the next in a cycle. To break this deadlock, a node that keeps others waiting abandons its request after a random delay
+and retries later.
 
 - A joining node finds its predecessor, and copies that member's whole list of successors from one reply.
 - Each member periodically asks its first successor. It drops a dead one, and adopts the list of a live one. A closer
@@ -49,23 +49,26 @@ if TYPE_CHECKING:
     import random
 
 PATIENCE = (2, 10)
-"""Times ``answer_ns`` that a node waits while others wait for it, beyond what it takes to find out that one is dead."""
+"""The range of the random delay before a node abandons a request that keeps other nodes waiting.
+
+It is in multiples of ``answer_ns``, and is added to the time that it takes to detect a dead member.
+"""
 
 
 class ChordNode:
-    """One member of a ring, from before it joins until it leaves. To join again, make another one.
+    """One member of a Chord ring, from before it joins until it leaves. To rejoin, create a new node.
 
-    Each method returns what to do, in this order.
+    Each method returns a list of actions, which the caller performs in order.
 
     Args:
-        me: who it is; see :func:`make_member`.
+        me: this node's identity; see :func:`make_member`.
         config: the settings of the ring.
-        rng: for numbers that others must not guess, and for its patience.
+        rng: the source of unpredictable request IDs and of random delays.
 
     Attributes:
-        predecessor: the member before it, as far as it knows; None: it is no member.
-        successors: the members behind it, always ``config.entries``; empty: it is no member.
-        routes: members that it knows besides.
+        predecessor: the previous member as far as this node knows, or None if this node is not a member.
+        successors: the next ``config.entries`` members, or empty if this node is not a member.
+        routes: further known members, which shorten lookups.
     """
 
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random) -> None:
@@ -76,42 +79,42 @@ class ChordNode:
         self.successors: tuple[Member, ...] = ()
         self.routes = Routes(me)
         self._questions = Questions(me, config, rng)
-        self._waits_for = 0  # the question whose answer may change the successors
+        self._waits_for = 0  # the ID of the request whose reply may change the successors
         self._others_wait = False
-        self._finger = BITS  # that was looked for last
+        self._finger = BITS  # the exponent of the finger that was refreshed last
 
     def start(self, members: Iterable[Member]) -> list[Action]:
-        """Makes a new ring, together with all other first members, who must be given the same list.
+        """Creates a new ring. Every initial member must call this with the same list.
 
         Raises:
             UsageError: there are too few members.
         """
         ring = tuple(sorted(members))
         self._config.check_first(ring)
-        here = ring.index(self.me)
-        behind = ring[here + 1 :] + ring[:here]
-        self._become_member(behind[-1], behind[: self._config.entries])
+        own_index = ring.index(self.me)
+        following = ring[own_index + 1 :] + ring[:own_index]
+        self._become_member(following[-1], following[: self._config.entries])
         return self._take_actions()
 
     def join(self, contacts: Iterable[Member]) -> list[Action]:
-        """Looks for its place in the ring that contacts are in. :class:`ReportMembership` says how it went."""
+        """Starts joining the ring that the contacts belong to. :class:`ReportMembership` reports the outcome."""
         search = Search(self.me.id, self._ask_to_join, for_predecessor=True)
         search.add(contacts)
         self._go_on(search)
         return self._take_actions()
 
     def leave(self) -> list[Action]:
-        """Stops being a member. Others find out as if it had died, but at once when they ask it."""
+        """Leaves the ring. Other nodes handle this like a failure, but their requests are refused without a timeout."""
         self.predecessor = None
         self.successors = ()
         self._questions.abandon(self._waits_for)
         return self._take_actions()
 
     def look_up(self, place: int, number: int = 0, contacts: Iterable[Member] = ()) -> list[Action]:
-        """Looks for who has a place. The :class:`EndLookup` with this number says it.
+        """Starts a lookup for the owner of a position. The :class:`EndLookup` with this number has the result.
 
-        With contacts it goes by what they know, and not by what this node knows. If a member looks for its own place
-        that way and finds another owner, the ring has been broken, and it has to join again.
+        If contacts are given, the lookup starts from them and ignores this node's routing state. If a member looks up
+        its own position that way and finds another owner, the ring is broken and the member must rejoin.
         """
         search = Search(place, partial(self._end_lookup, number))
         if others := tuple(contacts):
@@ -132,7 +135,7 @@ class ChordNode:
         return self._take_actions()
 
     def handle_message(self, message: Message) -> list[Action]:
-        """Takes a message. It may be meant for an earlier process of this name."""
+        """Handles a received message, which may be addressed to an earlier incarnation of this node."""
         if isinstance(message, Answer):
             if message.to == self.me:
                 self._questions.handle_answer(message)
@@ -144,7 +147,7 @@ class ChordNode:
         return self._take_actions()
 
     def handle_timer(self, kind: TimerKind, number: int) -> list[Action]:
-        """Takes a timer that has run out."""
+        """Handles an expired timer."""
         if kind is TimerKind.ANSWER:
             self._questions.handle_silence(number)
         elif kind is TimerKind.ABANDON:
@@ -169,18 +172,22 @@ class ChordNode:
     # ---- joining ---------------------------------------------------------------------------------------------------
 
     def _ask_to_join(self, search: Search) -> None:
+        """Requests the neighbours of the predecessor that the search found, or reports that joining failed."""
         if search.predecessor is None:
             self._report(False)
         else:
             self._questions.ask(AskState, search.predecessor, self._hear_join)
 
     def _hear_join(self, member: Member, state: State | None) -> None:
-        """Both neighbours come from one answer: between two answers, somebody could join or die."""
+        """Joins the ring between ``member`` and its successor, or reports failure if this node does not belong there.
+
+        Both neighbours come from a single reply, because a member could join or fail between two replies.
+        """
         if state is None or not between(member.id, self.me.id, state.successors[0].id):
             self._report(False)
         else:
             self._become_member(member, state.successors)
-            self._stabilise()  # at once, so that its successor soon knows of it
+            self._stabilise()  # immediately, so that the successor soon learns of this node
 
     def _become_member(self, predecessor: Member, successors: tuple[Member, ...]) -> None:
         self.predecessor = predecessor
@@ -188,10 +195,10 @@ class ChordNode:
         self._plan_look()
         self._report(True)
 
-    # ---- keeping the ring ------------------------------------------------------------------------------------------
+    # ---- ring maintenance ------------------------------------------------------------------------------------------
 
     def _plan_look(self) -> None:
-        """Looks come at random distances. If all nodes looked at the same time, each would find the next one busy."""
+        """Schedules the next stabilisation round, with jitter so that nodes do not all find their successors busy."""
         period_ns = self._config.stabilise_ns
         self._set_timer(TimerKind.STABILISE, 0, self._rng.randint(period_ns // 2, period_ns * 3 // 2))
 
@@ -201,12 +208,13 @@ class ChordNode:
             return
         if self.successors[0].name:
             self._ask_state(self.successors[0], self._hear_successor)
-        else:  # nobody is left of the list
+        else:  # only placeholders remain in the successor list
             self.predecessor = None
             self.successors = ()
             self._report(False)
 
     def _hear_successor(self, successor: Member, state: State | None) -> None:
+        """Adopts a live successor's list or drops a dead successor, then queries a closer node if there is one."""
         if state is None:
             self.successors = drop_first(self.successors)
         else:
@@ -217,17 +225,21 @@ class ChordNode:
         self._notify()
 
     def _hear_closer(self, closer: Member, state: State | None) -> None:
-        """Only its own answer makes a member the successor: its successor may not know that it is dead."""
+        """Adopts a closer node as the successor if it replied.
+
+        The node must reply itself, because the member that named it may not know that it is dead.
+        """
         if state is not None:
             self.successors = (closer, *state.successors[:-1])
         self._notify()
 
     def _notify(self) -> None:
+        """Notifies the successor that this node may be its predecessor."""
         if self.successors[0].name:
             self._questions.actions.append(Send(Notice(self.me, self.successors[0], 0)))
 
     def _rectify(self, sender: Member) -> None:
-        """Takes the sender of a notice for the predecessor if it is closer than the one before, or that one is dead."""
+        """Adopts the sender of a notice as the predecessor if it is closer, or if the current predecessor is dead."""
         assert self.predecessor is not None
         if between(self.predecessor.id, sender.id, self.me.id):
             self.predecessor = sender
@@ -235,29 +247,37 @@ class ChordNode:
             self._questions.ask(Ping, self.predecessor, partial(self._hear_predecessor, sender))
 
     def _hear_predecessor(self, sender: Member, predecessor: Member, alive: Alive | None) -> None:
+        """Replaces the predecessor with the sender of a notice if the predecessor did not reply to a ping."""
         if alive is None and predecessor == self.predecessor:
             self.predecessor = sender
 
-    def _ask_state(self, member: Member, then: Callable[[Member, State | None], None]) -> None:
-        self._waits_for = self._questions.ask(AskState, member, then)
+    def _ask_state(self, member: Member, on_reply: Callable[[Member, State | None], None]) -> None:
+        """Requests a member's neighbours. This node replies ``Busy`` to such requests until its own completes."""
+        self._waits_for = self._questions.ask(AskState, member, on_reply)
         self._others_wait = False
 
     def _tell_state(self, message: Message) -> None:
+        """Replies with this node's neighbours, or with ``Busy`` while they may be about to change.
+
+        The first ``Busy`` reply sets a timer that abandons this node's own request, to break a cycle of waiting nodes.
+        """
         if self._waits_for not in self._questions:
             self._answer(State, message, self.predecessor, self.successors)
             return
         self._answer(Busy, message)
         if not self._others_wait:
             self._others_wait = True
-            patience_ns = (self._config.tries + self._rng.randint(*PATIENCE)) * self._config.answer_ns
-            self._set_timer(TimerKind.ABANDON, self._waits_for, patience_ns)
+            delay_ns = (self._config.tries + self._rng.randint(*PATIENCE)) * self._config.answer_ns
+            self._set_timer(TimerKind.ABANDON, self._waits_for, delay_ns)
 
     # ---- finding keys ----------------------------------------------------------------------------------------------
 
-    def _search(self, place: int, then: Callable[[Search], None]) -> None:
-        self._start_here(Search(place, then))
+    def _search(self, place: int, on_done: Callable[[Search], None]) -> None:
+        """Starts a lookup for a position, and calls ``on_done`` with the finished search."""
+        self._start_here(Search(place, on_done))
 
     def _start_here(self, search: Search) -> None:
+        """Starts a search from this node's routing state, trying the likely owner first if one is known."""
         if self.successors:
             search.take(self.me, self._step(search.place))
         guess = self.routes.guess(search.place)
@@ -267,15 +287,18 @@ class ChordNode:
             self._go_on(search)
 
     def _go_on(self, search: Search) -> None:
+        """Queries the search's next candidate, or calls its completion callback if none is left."""
         if member := search.choose():
             self._ask_step(search, member)
         else:
             search.then(search)
 
     def _ask_step(self, search: Search, member: Member) -> None:
+        """Requests the next hops of a search from a member."""
         self._questions.ask(AskStep, member, partial(self._hear_step, search), search.place)
 
     def _hear_step(self, search: Search, member: Member, step: Step | None) -> None:
+        """Records a member's reply to a lookup, or its timeout, and continues the search."""
         if step is None:
             search.timeouts += 1
             self.routes.forget(member)
@@ -285,6 +308,7 @@ class ChordNode:
         self._go_on(search)
 
     def _step(self, place: int) -> Step:
+        """Returns this node's reply to a lookup: its neighbours, and the known members closest to the position."""
         assert self.predecessor is not None
         closer = self.routes.closest(place, self.successors)
         return Step(self.me, self.me, 0, self.predecessor, self.successors, closer)
@@ -294,7 +318,7 @@ class ChordNode:
         self._questions.actions.append(end)
 
     def _look_for_finger(self) -> None:
-        """One at a time, from the farthest to the first that is no farther than the list of successors."""
+        """Refreshes one finger table entry, going from the farthest down to the range that the successors cover."""
         self._finger -= 1
         place = (self.me.id + (1 << self._finger)) % SIZE
         if self._finger == 0 or not between(self.successors[-1].id, place, self.me.id):
@@ -306,10 +330,11 @@ class ChordNode:
         if search.owner is not None and search.owner != self.me:
             self.routes.fingers[exponent] = search.owner
 
-    # ---- telling ---------------------------------------------------------------------------------------------------
+    # ---- actions ---------------------------------------------------------------------------------------------------
 
-    def _answer(self, kind: Callable[..., Message], question: Message, *fields: object) -> None:
-        self._questions.actions.append(Send(kind(self.me, question.sender, question.number, *fields)))
+    def _answer(self, kind: Callable[..., Message], request: Message, *fields: object) -> None:
+        """Queues a reply of the given message type to a request."""
+        self._questions.actions.append(Send(kind(self.me, request.sender, request.number, *fields)))
 
     def _report(self, is_member: bool) -> None:
         self._questions.actions.append(ReportMembership(is_member))
@@ -318,6 +343,7 @@ class ChordNode:
         self._questions.actions.append(SetTimer(kind, number, after_ns))
 
     def _take_actions(self) -> list[Action]:
+        """Returns the queued actions and clears the queue."""
         actions = self._questions.actions
         self._questions.actions = []
         return actions

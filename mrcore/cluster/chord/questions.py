@@ -1,4 +1,4 @@
-"""What a node has asked, and what it does when the answer comes or does not."""
+"""Tracks the pending requests of a Chord node, with retries and timeouts."""
 
 from __future__ import annotations
 
@@ -15,10 +15,12 @@ if TYPE_CHECKING:
     from typing import Any
 
 Then = Callable[[Member, "Any"], None]
-"""Is called with who was asked, and the answer; None: it is dead, or no member any more."""
+"""Called with the queried member and its reply, or with None if the member is dead or has left the ring."""
 
 
 class _Question:
+    """A request that awaits a reply, with its callback and the number of unanswered tries."""
+
     __slots__ = ("message", "then", "tries")
 
     def __init__(self, message: Message, then: Then, tries: int) -> None:
@@ -28,10 +30,10 @@ class _Question:
 
 
 class Questions:
-    """The open questions of one node. Each ends once, by an answer or for the want of one.
+    """The pending requests of one node. Each completes once, with a reply or a timeout.
 
     Attributes:
-        actions: what the node wants done, since they were last taken.
+        actions: the node's actions that have not been returned to the caller yet.
     """
 
     __slots__ = ("_config", "_last", "_me", "_open", "actions")
@@ -40,51 +42,51 @@ class Questions:
         self._me = me
         self._config = config
         self._open: dict[int, _Question] = {}
-        self._last = rng.getrandbits(48)  # an answer to an earlier process of this name must not fit
+        self._last = rng.getrandbits(48)  # random, so that replies to an earlier incarnation do not match
         self.actions: list[Action] = []
 
     def __contains__(self, number: int) -> bool:
         return number in self._open
 
     def numbers(self) -> list[int]:
-        """Returns the numbers of the open questions."""
+        """Returns the IDs of the pending requests."""
         return list(self._open)
 
     def ask(self, kind: Callable[..., Message], to: Member, then: Then, *fields: object) -> int:
-        """Asks a member until it answers or counts as dead; returns the number of the question."""
+        """Sends a request, retrying until the member replies or is considered dead. Returns the request ID."""
         self._last += 1
-        question = _Question(kind(self._me, to, self._last, *fields), then, 0)
-        self._open[self._last] = question
-        self._send(question)
+        request = _Question(kind(self._me, to, self._last, *fields), then, 0)
+        self._open[self._last] = request
+        self._send(request)
         return self._last
 
     def abandon(self, number: int) -> None:
-        """Forgets a question. An answer that still comes does nothing."""
+        """Cancels a request. A late reply is ignored."""
         self._open.pop(number, None)
 
     def handle_answer(self, answer: Message) -> None:
-        """Ends the question that this is the answer to, if it is open."""
-        question = self._open.get(answer.number)
-        if question is None or answer.sender.name != question.message.to.name:
+        """Completes the pending request that a reply belongs to, if any. A ``Busy`` reply only resets its retries."""
+        request = self._open.get(answer.number)
+        if request is None or answer.sender.name != request.message.to.name:
             return
         if isinstance(answer, Busy):
-            question.tries = 0  # it lives; its timer asks again
+            request.tries = 0  # the member is alive; the request's timer will resend it
             return
         del self._open[answer.number]
-        question.then(question.message.to, None if isinstance(answer, NotMember) else answer)
+        request.then(request.message.to, None if isinstance(answer, NotMember) else answer)
 
     def handle_silence(self, number: int) -> None:
-        """Asks again, or gives up."""
-        question = self._open.get(number)
-        if question is None:
+        """Resends a request that timed out, or completes it with None if no tries are left."""
+        request = self._open.get(number)
+        if request is None:
             return
-        if question.tries < self._config.tries:
-            self._send(question)
+        if request.tries < self._config.tries:
+            self._send(request)
         else:
             del self._open[number]
-            question.then(question.message.to, None)
+            request.then(request.message.to, None)
 
-    def _send(self, question: _Question) -> None:
-        question.tries += 1
-        timer = SetTimer(TimerKind.ANSWER, question.message.number, self._config.answer_ns)
-        self.actions += [Send(question.message), timer]
+    def _send(self, request: _Question) -> None:
+        request.tries += 1
+        timer = SetTimer(TimerKind.ANSWER, request.message.number, self._config.answer_ns)
+        self.actions += [Send(request.message), timer]

@@ -1,8 +1,8 @@
-"""How a key is found: from member to member, each closer to the key, and around those that are dead.
+"""Chord's iterative lookup: each hop gets closer to the key, and dead members are bypassed.
 
 Stoica et al., "Chord: A Scalable Peer-to-Peer Lookup Protocol for Internet Applications", IEEE/ACM Transactions on
-Networking 11(1), 2003, section IV. Who searches asks each member itself, so it can try the next best one when one is
-silent.
+Networking 11(1), 2003, section IV. The searching node queries each member itself, so it can try the next best candidate
+after a timeout.
 """
 
 from __future__ import annotations
@@ -14,14 +14,17 @@ from mrcore.cluster.chord.identifiers import SIZE, Member, between
 from mrcore.cluster.chord.messages import Step
 
 CHOICES = 8
-"""Members that an answer names at most, besides the successors. All are dead once in 256 times when half of all are."""
+"""The maximum number of next hops in a reply, in addition to the successors.
+
+If half of all members are dead, the chance that all of these hops are dead is 1 in 256.
+"""
 
 
 class Routes:
-    """Members far away that a node knows. They may be dead: they make a search short, and never wrong.
+    """A node's routing table of distant members. It only shortens lookups, so dead entries cause no wrong results.
 
     Attributes:
-        fingers: for an exponent i, who has the place 2**i behind this node.
+        fingers: maps an exponent i to the owner of the position 2**i after this node.
     """
 
     __slots__ = ("_me", "_places", "_ring", "fingers")
@@ -33,47 +36,47 @@ class Routes:
         self._places: list[int] = []
 
     def learn(self, members: Iterable[Member]) -> None:
-        """Takes over a list of all members, so that most searches need one step."""
+        """Stores a list of all members, so that most lookups need only one hop."""
         self._ring = sorted(members)
         self._places = [member.id for member in self._ring]
 
     def guess(self, place: int) -> Member | None:
-        """Returns who has a place if the list of all members is right; None: there is no list."""
+        """Returns the owner of a position according to the list of all members, or None if there is no such list."""
         return self._ring[bisect_left(self._places, place) % len(self._ring)] if self._ring else None
 
     def forget(self, member: Member) -> None:
-        """Drops who did not answer."""
+        """Removes a member that did not reply."""
         self.fingers = {exponent: finger for exponent, finger in self.fingers.items() if finger != member}
         if member in self._ring:
-            self.learn(one for one in self._ring if one != member)
+            self.learn(entry for entry in self._ring if entry != member)
 
     def closest(self, place: int, successors: tuple[Member, ...]) -> tuple[Member, ...]:
-        """Returns members between this node and a place, the closest to the place first. Never this node itself."""
+        """Returns known members strictly between this node and a position, closest to the position first."""
         index = bisect_left(self._places, place)
-        mapped = [self._ring[index - back] for back in range(1, min(CHOICES, len(self._ring)) + 1)]
-        here = self._me.id
-        found = {
+        preceding = [self._ring[index - back] for back in range(1, min(CHOICES, len(self._ring)) + 1)]
+        own_id = self._me.id
+        by_distance = {
             (place - member.id) % SIZE: member
-            for member in (*successors, *self.fingers.values(), *mapped)
-            if member.name and between(here, member.id, place)
+            for member in (*successors, *self.fingers.values(), *preceding)
+            if member.name and between(own_id, member.id, place)
         }
-        return tuple(found[distance] for distance in sorted(found)[:CHOICES])
+        return tuple(by_distance[distance] for distance in sorted(by_distance)[:CHOICES])
 
 
 class Search:
-    """One search. First it comes as close to the place as it can, then it looks for the first member behind it.
+    """The state of one lookup. It finds the closest predecessor of a position, then the first live member after it.
 
     Args:
-        place: of the key.
-        then: is called with this search when it has ended.
-        for_predecessor: whether it ends with the last member before the place, as for a node that joins.
+        place: the position of the key.
+        then: called with this search when it has finished.
+        for_predecessor: whether to stop at the last member before the position, as a joining node does.
 
     Attributes:
-        predecessor: the last member before the place that has answered.
-        owner: the first member at the place or behind it that is alive, if found.
-        successors: of the owner.
-        hops: members that have answered, the owner too.
-        timeouts: members that have not.
+        predecessor: the closest member before the position that has replied.
+        owner: the first live member at or after the position, if found.
+        successors: the owner's successors.
+        hops: the number of members that replied, including the owner.
+        timeouts: the number of members that did not reply.
     """
 
     __slots__ = (
@@ -90,13 +93,14 @@ class Search:
         self.successors: tuple[Member, ...] = ()
         self.hops = 0
         self.timeouts = 0
-        self._distance = SIZE  # from the predecessor to the place
-        self._behind: tuple[Member, ...] | None = ()  # successors of the predecessor; None: the place was passed
+        self._distance = SIZE  # from the predecessor to the target position
+        # The predecessor's successors; None once the search has passed the target.
+        self._behind: tuple[Member, ...] | None = ()
         self._asked: set[int] = set()
-        self._choices: dict[int, Member] = {}  # by their distance, before the place or behind it
+        self._choices: dict[int, Member] = {}  # the members left to query, by their distance from the target
 
     def choose(self) -> Member | None:
-        """Returns whom to ask next; None: the search has ended."""
+        """Returns the next member to query, or None if the search has finished."""
         while self._choices:
             member = self._choices.pop(min(self._choices))
             if member.id not in self._asked:
@@ -104,38 +108,43 @@ class Search:
                 return member
         if self._behind is None or self._for_predecessor:
             return None
-        behind = self._behind
+        candidates = self._behind
         self._behind = None
-        self._add_behind(member for member in behind if _before(member, self.place) >= self._distance)
+        self._add_behind(member for member in candidates if _before(member, self.place) >= self._distance)
         return self.choose()
 
     def add(self, members: Iterable[Member]) -> None:
-        """Adds members that may be closer to the place than who has answered."""
+        """Adds as candidates the members that are closer to the target than any member that has replied."""
         for member in members:
             if member.name and (distance := _before(member, self.place)) < self._distance:
                 self._choices[distance] = member
 
     def take(self, member: Member, step: Step) -> None:
-        """Takes what a member has answered."""
+        """Records a member's reply, which may make it the owner or the closest predecessor so far."""
         is_owner = _before(step.predecessor, self.place) <= _before(step.predecessor, member.id)
         if self._behind is None or (is_owner and not self._for_predecessor):
             self.owner = member
             self.successors = step.successors
             self._behind = None
             self._choices = {}
-            if not is_owner:  # somebody has joined before it, whom its predecessor does not know yet
+            if not is_owner:  # a new member has joined just before this one, and its predecessor does not know yet
                 self._add_behind([step.predecessor])
         elif (distance := _before(member, self.place)) < self._distance:
             self.predecessor = member
             self._distance = distance
             self._behind = step.successors
-            self._choices = {before: one for before, one in self._choices.items() if before < distance}
+            self._choices = {
+                candidate_distance: candidate
+                for candidate_distance, candidate in self._choices.items()
+                if candidate_distance < distance
+            }
             self.add((*step.successors, *step.closer))
 
     def _add_behind(self, members: Iterable[Member]) -> None:
+        """Adds members at or after the target position as candidates, skipping placeholders."""
         self._choices |= {(member.id - self.place) % SIZE: member for member in members if member.name}
 
 
 def _before(member: Member, place: int) -> int:
-    """Returns how far a member is before a place. One that is at the place is the farthest."""
+    """Returns the clockwise gap from a member to a position. A member exactly at the position is the farthest."""
     return (place - member.id - 1) % SIZE

@@ -1,8 +1,8 @@
-"""Values in a ring: each on several hosts, from its owner on, and on the right ones again after members came or went.
+"""Replicated storage on a Chord ring: each value is kept by its owner and by successors on other hosts.
 
-A value is a state with a function that joins two of them: in any order, and any of them twice, the result is the same,
-as for the states of CRDTs. So nobody has to know who has the newest one. Who reads joins what all holders have; who
-writes sends a state to all of them; and a member whose neighbours have changed writes again what it has.
+A value is a state with a merge function that is commutative, associative and idempotent, as for CRDTs. So no node needs
+to know which replica is the newest. A read merges the states of all replicas, and a write sends a state to all of them.
+A member whose neighbours have changed rewrites its values, which moves them to the right hosts.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ if TYPE_CHECKING:
     import random
 
 Join = Callable[[bytes, bytes], bytes]
-"""Makes one state of two."""
+"""Merges two states into one."""
 
 CHECKS = 64
-"""Values that a member writes again at most, each time that it looks at its successor."""
+"""The maximum number of values that a member rewrites in one stabilisation round."""
 
 
 class _Holders:
-    """One question to the holders of a value: to one member a host, until enough have answered or nobody is left.
+    """Sends one request to a value's replicas, one member per host, until enough have replied or none is left.
 
     Args:
-        members: who may have it, the owner first.
-        ask: asks one of them.
-        then: is called with this object at the end.
+        members: the members that may hold the value, starting with the owner.
+        ask: sends the request to one member.
+        then: called with this object when the request has finished.
 
     Attributes:
-        answers: who answered what.
-        left: members that did not have to be asked.
+        answers: the members that replied, each with its reply.
+        left: the members that did not need to be asked.
     """
 
     __slots__ = ("_ask", "_open", "_then", "answers", "left")
@@ -49,18 +49,18 @@ class _Holders:
     def __init__(
         self, members: Iterable[Member], ask: Callable[[Member, Then], object], then: Callable[[_Holders], None]
     ) -> None:
-        first: dict[str, Member] = {}
+        first_by_host: dict[str, Member] = {}
         for member in members:
             if member.name:
-                first.setdefault(member.host, member)
-        self.left = list(first.values())
+                first_by_host.setdefault(member.host, member)
+        self.left = list(first_by_host.values())
         self._ask = ask
         self._then = then
         self._open = 0
         self.answers: list[tuple[Member, Answer]] = []
 
     def start(self, count: int) -> None:
-        """Asks so many, and others in the place of those who do not answer."""
+        """Sends the request to ``count`` members. Each member that does not reply is replaced by the next one."""
         for _ in range(min(count, len(self.left))):
             self._ask_next()
         if not self._open:
@@ -71,6 +71,7 @@ class _Holders:
         self._ask(self.left.pop(0), self._hear)
 
     def _hear(self, member: Member, answer: Answer | None) -> None:
+        """Records a reply, or tries the next member after a timeout. Finishes when no request is pending."""
         self._open -= 1
         if answer is not None:
             self.answers.append((member, answer))
@@ -81,20 +82,20 @@ class _Holders:
 
 
 class ValueNode(ChordNode):
-    """A member that also holds values. All members of its ring have to be such.
+    """A Chord node that also stores values. All members of its ring must be of this class.
 
     Args:
-        me: who it is.
+        me: this node's identity.
         config: the settings of the ring.
         rng: see :class:`ChordNode`.
-        join: of the values; see above.
-        copies: hosts that have each value; all but one of them may die before the others have noticed.
+        join: merges two states; it must be commutative, associative and idempotent.
+        copies: the number of hosts that store each value. All but one may fail before the failures are detected.
 
     Attributes:
-        values: what it has, by places.
+        values: the values stored on this node, by position.
 
     Raises:
-        UsageError: lists of successors do not name so many hosts.
+        UsageError: ``copies`` is below 1 or exceeds the number of hosts in a successor list.
     """
 
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random, join: Join, copies: int = 2) -> None:
@@ -105,36 +106,36 @@ class ValueNode(ChordNode):
         self._copies = copies
         self.values: dict[int, bytes] = {}
         self._stores = 0
-        self._stored: dict[int, int] = {}  # which store was the last one of each
+        self._stored: dict[int, int] = {}  # the sequence number of the last store at each position
         self._neighbours: object = None
-        self._unchecked: dict[int, None] = {}  # in this order
+        self._unchecked: dict[int, None] = {}  # an ordered set of the positions to rewrite
 
     def write(self, place: int, state: bytes, number: int = 0) -> list[Action]:
-        """Joins a state to the value at a place. The :class:`EndWrite` with this number says how safe it is."""
-        self._write(place, state, lambda done: self._tell(EndWrite(number, place, len(done.answers))))
+        """Merges a state into the value at a position. The :class:`EndWrite` with this number counts the copies."""
+        self._write(place, state, lambda holders: self._tell(EndWrite(number, place, len(holders.answers))))
         return self._take_actions()
 
     def read(self, place: int, number: int = 0) -> list[Action]:
-        """Reads the value at a place. The :class:`EndRead` with this number has it."""
+        """Reads the value at a position. The :class:`EndRead` with this number has the result."""
         self._ask_holders(place, partial(self._end_read, place, number), Fetch, place)
         return self._take_actions()
 
     def keep(self, place: int, state: bytes) -> None:
-        """Joins a state to what this node has at a place. If others are to hold it, they get it soon."""
+        """Merges a state into this node's value at a position. A new value is soon sent to the proper replicas."""
         old = self.values.get(place)
         if old is None:
-            self._unchecked[place] = None  # it may be a late message, about a value that was dropped here
-        self.values[place] = self._join(old or state, state)  # also checks the first one
-        self._stores += 1  # never the same again, though the value is dropped and sent anew
+            self._unchecked[place] = None  # this may be a late message for a value that was already dropped here
+        self.values[place] = self._join(old or state, state)  # merging a first state with itself validates it
+        self._stores += 1  # never reused, even if the value is dropped and received again
         self._stored[place] = self._stores
 
     def drop(self, is_over: Callable[[bytes], bool]) -> None:
-        """Drops values that nobody needs any more. All holders have to agree, or others bring them back."""
+        """Drops the values for which ``is_over`` is true. All replicas must agree, or the others restore them."""
         for place in [place for place, state in self.values.items() if is_over(state)]:
             del self.values[place], self._stored[place]
 
     def hand_over(self) -> list[Action]:
-        """Sends each value to those who hold it when this node has left. Call this just before :meth:`leave`."""
+        """Sends each value to the members that will hold it after this node leaves. Call just before :meth:`leave`."""
         for place, state in self.values.items():
             hosts = dict.fromkeys([self.me.host])
             for member in self.successors:
@@ -144,7 +145,7 @@ class ValueNode(ChordNode):
         return self._take_actions()
 
     def handle_timer(self, kind: TimerKind, number: int) -> list[Action]:
-        """Takes a timer that has run out."""
+        """Handles an expired timer."""
         actions = super().handle_timer(kind, number)
         if kind is TimerKind.STABILISE and self.successors:
             self._check_some()
@@ -165,34 +166,37 @@ class ValueNode(ChordNode):
 
     # ---- asking the holders ----------------------------------------------------------------------------------------
 
-    def _write(self, place: int, state: bytes, then: Callable[[_Holders], None]) -> None:
-        self._ask_holders(place, then, Store, place, state)
+    def _write(self, place: int, state: bytes, on_done: Callable[[_Holders], None]) -> None:
+        """Stores a state on the replicas of a position, then calls ``on_done``."""
+        self._ask_holders(place, on_done, Store, place, state)
 
     def _ask_holders(
-        self, place: int, then: Callable[[_Holders], None], kind: Callable[..., Message], *fields: object
+        self, place: int, on_done: Callable[[_Holders], None], kind: Callable[..., Message], *fields: object
     ) -> None:
+        """Looks up the replicas of a position, sends each a request of type ``kind``, then calls ``on_done``."""
+
         def ask(member: Member, hear: Then) -> None:
             self._questions.ask(kind, member, hear, *fields)
 
         def start(search: Search) -> None:
             members = (search.owner, *search.successors) if search.owner else ()
-            _Holders(members, ask, then).start(self._copies)
+            _Holders(members, ask, on_done).start(self._copies)
 
         self._search(place, start)
 
     def _end_read(self, place: int, number: int, holders: _Holders) -> None:
-        """Joins what they have. If that is more than one of them has, they all get it."""
-        found = [answer.state for _, answer in holders.answers if isinstance(answer, Value)]
-        states = [state for state in found if state is not None]
+        """Merges the replicas' states and reports the result, writing it back if any replica differs (read repair)."""
+        replies = [answer.state for _, answer in holders.answers if isinstance(answer, Value)]
+        states = [state for state in replies if state is not None]
         state = reduce(self._join, states) if states else None
-        if state is not None and any(one != state for one in found):
+        if state is not None and any(reply != state for reply in replies):
             self._write(place, state, lambda _: None)
-        self._tell(EndRead(number, place, state, len(found)))
+        self._tell(EndRead(number, place, state, len(replies)))
 
     # ---- keeping values where they belong --------------------------------------------------------------------------
 
     def _check_some(self) -> None:
-        """Writes values again, some at a time, if the neighbours have changed: others may have to hold them now."""
+        """Rewrites a batch of queued values. A change of neighbours queues all values, as their replicas may move."""
         if self._neighbours != (neighbours := (self.predecessor, self.successors)):
             self._neighbours = neighbours
             self._unchecked = dict.fromkeys(self.values)
@@ -201,18 +205,19 @@ class ValueNode(ChordNode):
             if (state := self.values.get(place)) is not None:
                 self._write(place, state, partial(self._end_check, place, self._stored[place]))
 
-    def _end_check(self, place: int, stored: int, holders: _Holders) -> None:
-        """Drops a value that enough others have, and looks at it again if that cannot be decided yet.
+    def _end_check(self, place: int, version: int, holders: _Holders) -> None:
+        """Drops a rewritten value if enough other members hold it, or requeues it if that is not yet certain.
 
-        If somebody has sent it in the meantime, that one may count on this node, and drop its own.
+        A value that was stored here again during the rewrite is kept, because its sender may rely on this node and drop
+        its own copy.
         """
-        is_kept = len(holders.answers) >= self._copies
-        if is_kept:
-            for member in holders.left:  # their neighbours may be the same as before, so they would not look
+        is_replicated = len(holders.answers) >= self._copies
+        if is_replicated:
+            for member in holders.left:  # their neighbours may be unchanged, so they would not check on their own
                 self._questions.ask(Check, member, lambda *_: None, place)
-        if is_kept and any(member == self.me for member, _ in holders.answers):
+        if is_replicated and any(member == self.me for member, _ in holders.answers):
             return
-        if is_kept and self._stored.get(place) == stored:
+        if is_replicated and self._stored.get(place) == version:
             del self.values[place], self._stored[place]
         elif place in self.values:
             self._unchecked[place] = None

@@ -1,33 +1,34 @@
-"""Hybrid logical clocks: stamps that are about the time, and larger for each effect than for its cause.
+"""Hybrid logical clocks: timestamps that stay close to wall-clock time and order each cause before its effects.
 
-Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks", OPODIS 2014, algorithm 1. A stamp is the largest
-time in milliseconds that its event knows of (l in the paper), and how many events have had that time (c). Here it is
-one number, l * 65536 + c, so the paper's three cases become one: the next stamp is the largest of the machine's time
-with c = 0, the last stamp + 1, and the received one + 1. When c is full, adding 1 moves l ahead by a millisecond.
+Kulkarni, Demirbas, Madappa, Avva and Leone, "Logical Physical Clocks", OPODIS 2014, algorithm 1. A timestamp consists
+of the largest time seen so far in milliseconds (l in the paper) and a count of the events with that time (c). Here both
+are packed into one number, l * 65536 + c, so the paper's three cases become one: the next timestamp is the maximum of
+the local time with c = 0, the last timestamp + 1, and the received timestamp + 1. When c overflows, l advances by a
+millisecond.
 
-A machine whose clock is far ahead would pull all others with it. So a stamp that is more than ``ahead_max_ms`` ahead of
-this machine is not taken over, as in CockroachDB. Whoever sent it has to be told; its work is not wrong.
+A machine whose clock is far ahead would advance all other clocks. So, as in CockroachDB, a timestamp more than
+``ahead_max_ms`` ahead of the local time is rejected. The caller should notify the sender, whose work is still valid.
 """
 
 from __future__ import annotations
 
 AHEAD_MAX_MS = 500
 COUNTER_BITS = 16
-"""The other 48 bits of a stamp have the time. They are enough until the year 10889."""
+"""The width of the counter. The other 48 bits of a timestamp hold the time, which lasts until the year 10889."""
 
 
 class HybridClock:
-    """The clock of one node. It is told the time, and reads none.
+    """The hybrid logical clock of one node. The caller passes in the current time.
 
-    No stamp is given twice, and none is smaller than the last one, even if the time goes back. That also holds over a
-    restart, if the new clock goes on from a ``last`` that no stamp of the old one has reached.
+    Timestamps strictly increase, even if the wall clock goes back. This also holds across a restart, if the new clock
+    starts from a ``last`` above all timestamps of the old clock.
 
     Args:
-        last: where to go on from.
+        last: the timestamp to resume from.
         ahead_max_ms: how far other clocks may be ahead of this one.
 
     Attributes:
-        last: the largest stamp that was given or taken over.
+        last: the largest timestamp issued or accepted so far.
     """
 
     __slots__ = ("_ahead_max_ms", "last")
@@ -37,17 +38,17 @@ class HybridClock:
         self._ahead_max_ms = ahead_max_ms
 
     def stamp(self, now_ms: int) -> int:
-        """Returns the stamp of an event here, at a time in milliseconds since 1970."""
-        time = now_ms << COUNTER_BITS
-        after = self.last + 1
-        self.last = time if time > after else after
+        """Returns the timestamp for a local event, given the current time in milliseconds since 1970."""
+        physical = now_ms << COUNTER_BITS
+        logical = self.last + 1
+        self.last = physical if physical > logical else logical
         return self.last
 
     def receive(self, stamp: int, now_ms: int) -> bool:
-        """Takes over a stamp that came with a message, so that all later ones are larger.
+        """Advances the clock to a received timestamp, so that all later timestamps are larger.
 
         Returns:
-            False if it is too far ahead. This clock is as it was then.
+            False, leaving the clock unchanged, if the timestamp is too far ahead.
         """
         if stamp > self.last:
             if stamp >> COUNTER_BITS > now_ms + self._ahead_max_ms:
@@ -57,5 +58,5 @@ class HybridClock:
 
 
 def time_of(stamp: int) -> int:
-    """Returns the time of a stamp, in milliseconds since 1970."""
+    """Returns the physical time of a hybrid timestamp, in milliseconds since 1970."""
     return stamp >> COUNTER_BITS

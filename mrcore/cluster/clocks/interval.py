@@ -1,9 +1,9 @@
-"""Interval clocks: the time as an interval in which it surely lies, and how to wait until something is over everywhere.
+"""Interval clocks: the current time as an interval that is guaranteed to contain the true time.
 
 This is the contract of TrueTime (Corbett et al., "Spanner: Google's Globally-Distributed Database", OSDI 2012, section
-3). Whoever gives an event the time :attr:`Interval.latest_ns` as its stamp, and shows it to nobody before
-:meth:`IntervalClock.is_over` is true of that stamp (*commit wait*, section 4.1.2), can be sure: who sees it and then
-asks any other such clock gets a later time. No message has to go from one to the other for that.
+3). A node timestamps an event with :attr:`Interval.latest_ns` and hides the event until :meth:`IntervalClock.is_over`
+is true for that timestamp (*commit wait*, section 4.1.2). A client that sees the event and then reads any other
+interval clock is guaranteed a later time, without any message between the two nodes.
 """
 
 from __future__ import annotations
@@ -12,21 +12,21 @@ from typing import NamedTuple
 
 
 class Interval(NamedTuple):
-    """The time is neither before the one nor after the other; in nanoseconds since 1970."""
+    """Inclusive bounds on the true time, in nanoseconds since 1970."""
 
     earliest_ns: int
     latest_ns: int
 
 
 class IntervalClock:
-    """The clock of one node. It is told the time, and reads none.
+    """The interval clock of one node. The caller passes in the current time.
 
     Args:
-        uncertainty_ns: by how much the time that it is told may be wrong, either way.
-        is_exact: whether that may be 0, as for several processes on one machine.
+        uncertainty_ns: the maximum error of that time, in either direction.
+        is_exact: whether to allow an uncertainty of 0, as for several processes on one machine.
 
     Raises:
-        ValueError: nobody knows the time exactly.
+        ValueError: the uncertainty is negative, or is 0 without ``is_exact``.
     """
 
     __slots__ = ("uncertainty_ns",)
@@ -37,17 +37,17 @@ class IntervalClock:
         self.uncertainty_ns = uncertainty_ns
 
     def now(self, now_ns: int) -> Interval:
-        """Returns where the time lies when the machine says ``now_ns``."""
+        """Returns the interval that contains the true time when the local clock reads ``now_ns``."""
         return Interval(now_ns - self.uncertainty_ns, now_ns + self.uncertainty_ns)
 
     def is_over(self, time_ns: int, now_ns: int) -> bool:
-        """Whether a time has surely passed."""
+        """Returns whether ``time_ns`` is definitely in the past."""
         return now_ns - self.uncertainty_ns > time_ns
 
     def is_to_come(self, time_ns: int, now_ns: int) -> bool:
-        """Whether a time has surely not come."""
+        """Returns whether ``time_ns`` is definitely in the future."""
         return now_ns + self.uncertainty_ns < time_ns
 
     def wait_ns(self, time_ns: int, now_ns: int) -> int:
-        """Returns for how long to wait until a time is over; for a stamp of just now, twice the uncertainty."""
+        """Returns the wait until ``time_ns`` has definitely passed: twice the uncertainty for a new timestamp."""
         return max(0, time_ns + self.uncertainty_ns + 1 - now_ns)

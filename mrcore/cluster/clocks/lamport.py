@@ -8,13 +8,13 @@ from __future__ import annotations
 
 
 class LamportClock:
-    """The clock of one node.
+    """The Lamport clock of one node.
 
     Args:
-        last: the largest stamp that this node has given or seen before it was started again.
+        last: the largest timestamp that this node issued or received before it restarted.
 
     Attributes:
-        last: the largest so far.
+        last: the largest timestamp so far.
     """
 
     __slots__ = ("last",)
@@ -23,11 +23,11 @@ class LamportClock:
         self.last = last
 
     def stamp(self) -> int:
-        """Returns the stamp of an event here, such as a message that is sent."""
+        """Returns the timestamp for a local event, such as sending a message."""
         self.last += 1
         return self.last
 
     def receive(self, stamp: int) -> int:
-        """Takes note of a message with its stamp; returns that of its arrival."""
+        """Advances the clock past a message's timestamp, and returns the timestamp of the message's arrival."""
         self.last = max(self.last, stamp) + 1
         return self.last

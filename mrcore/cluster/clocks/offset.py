@@ -1,9 +1,8 @@
-"""Finds out from the stamps of another machine by how much its clock is ahead.
+"""Estimates another machine's clock offset from the hybrid timestamps that it sends.
 
-A hybrid stamp may have the time of a third clock. But the first stamp of a millisecond, whose counter is 0, has the
-time of the machine that made it. And a stamp that is too far ahead to be taken over can only be of the machine that
-sent it. A message gets no younger on its way. So of several such stamps, the one that is most ahead is nearest to the
-truth, and the others were late.
+A hybrid timestamp may carry the time of a third clock, but two kinds must come from the sender's own clock: the first
+timestamp of a millisecond, whose counter is 0, and a timestamp that is too far ahead for other clocks to accept.
+Network delay only makes a timestamp look older, so the largest offset among these samples is the best estimate.
 """
 
 from __future__ import annotations
@@ -12,14 +11,14 @@ from mrcore.cluster.clocks.hybrid import AHEAD_MAX_MS, COUNTER_BITS
 
 ROUND_MS = 5_000
 STAMPS_MIN = 3
-"""A heartbeat comes every two seconds, so a round takes 5 seconds or a little more."""
+"""The minimum number of samples per round. With a heartbeat every 2 seconds, a round takes just over 5 seconds."""
 
 
 class ClockOffset:
-    """What is known of one other clock.
+    """The estimated offset of one remote clock.
 
     Attributes:
-        ahead_ms: by how many milliseconds it was ahead in the last round; below zero: behind; None: not known yet.
+        ahead_ms: how far the clock was ahead in the last round; negative if it was behind, None if not yet known.
     """
 
     __slots__ = ("_best_ms", "_count", "_since_ms", "ahead_ms")
@@ -31,7 +30,7 @@ class ClockOffset:
         self._since_ms = 0
 
     def hear(self, stamp: int, ahead_ms: int) -> None:
-        """Takes a stamp that has just come, and by how much its time is ahead of the time here."""
+        """Records a timestamp that just arrived, whose physical time is ``ahead_ms`` ahead of the local time."""
         if stamp & ((1 << COUNTER_BITS) - 1) and ahead_ms <= AHEAD_MAX_MS:
             return
         now_ms = (stamp >> COUNTER_BITS) - ahead_ms
@@ -46,5 +45,5 @@ class ClockOffset:
 
     @property
     def wrong_ms(self) -> int | None:
-        """By how much it is ahead, or below zero behind, if that is more than stamps can bear; 0: it is right."""
+        """The clock's offset if it is more than hybrid clocks tolerate, 0 if it is tolerable, or None if unknown."""
         return 0 if self.ahead_ms is not None and abs(self.ahead_ms) <= AHEAD_MAX_MS else self.ahead_ms

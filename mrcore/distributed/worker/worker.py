@@ -1,16 +1,16 @@
-"""The worker of a cluster: one process on a machine, with its folder, its data port and its connection.
+"""A cluster worker: one process with a working directory, a data port and a connection to the coordinator.
 
-The folder belongs to one worker at a time and outlives it: a worker that is started again with the same folder has the
-same name, and the outputs that it held still count::
+The directory belongs to one worker at a time and outlives it. A worker restarted on the same directory keeps its name,
+and the outputs that it held remain valid::
 
-    lock        locked as long as the worker runs; has its name
-    blobs/      files of drivers, by their hash
-    jobs/JOB/   what the attempts of a job have written and fetched, and copies of other workers' outputs
-    copies/     copies on their way
-    inputs/     lists of input files on this machine that others may read
-    datasets/   parts of datasets
-    disk        how many bytes all of that has
-    clock       a number that none of its stamps has reached
+    lock        locked while the worker runs; contains the worker's name
+    blobs/      files sent by drivers, named by their hash
+    jobs/JOB/   files that the job's attempts wrote or fetched, and copies of other workers' outputs
+    copies/     copies that are still being fetched
+    inputs/     lists of input files on this machine that other machines may read
+    datasets/   parts of cluster datasets
+    disk        the total size of these files in bytes
+    clock       an upper bound on the timestamps that the worker has issued
 """
 
 from __future__ import annotations
@@ -76,22 +76,22 @@ if TYPE_CHECKING:
 BLOB_BYTES_MAX = 10 << 30
 LOOK_S = 0.5
 AGAIN_S = 600.0
-"""After this time, an error of the connection is written into the log again if it is still the same."""
+"""The minimum time between two log lines for the same connection error."""
 
 
 class WorkerOptions(NamedTuple):
-    """How a worker is started.
+    """The start-up options of a worker.
 
     Attributes:
-        folder: for its files.
-        slots: how many attempts it runs at a time.
-        memory_bytes: what these may hold together.
-        disk_bytes: what its files may have together; None: no limit.
-        addresses: where other machines reach its data port.
-        note: takes lines for the log.
-        host: what dies with this worker: the machine.
-        has_members: whether it speaks to other workers of its cluster.
-        scrub_s: how often it checks each part of a dataset; 0: never; None: the default.
+        folder: the worker's directory.
+        slots: the maximum number of concurrent attempts.
+        memory_bytes: the memory budget of all attempts together.
+        disk_bytes: the limit on the total size of the worker's files, or None for no limit.
+        addresses: the addresses at which other machines reach the data port.
+        note: called with each line for the log.
+        host: the name of the machine, which is the worker's failure domain.
+        has_members: whether the worker runs the membership protocol with the other workers.
+        scrub_s: the interval between integrity checks of each dataset part; 0 disables them, None uses the default.
     """
 
     folder: bytes
@@ -106,15 +106,16 @@ class WorkerOptions(NamedTuple):
 
 
 class Worker:
-    """See the module. It works until it is closed. The constructor makes no connection; all later calls are made on the
-    thread of the loop.
+    """Runs attempts for the coordinator and serves their outputs until it is closed.
+
+    The constructor opens no connection. All later calls are made on the event loop's thread.
 
     Args:
-        options: how it is started.
-        claimed: its folder, from :func:`mrcore.distributed.worker.claim.claim`.
-        server: its data port.
-        tls: for connections to the data ports of others.
-        make_link: makes its connection to the coordinator.
+        options: the start-up options.
+        claimed: the locked directory, from :func:`mrcore.distributed.worker.claim.claim`.
+        server: the server of the data port.
+        tls: the TLS context for connections to other workers' data ports.
+        make_link: creates the connection to the coordinator.
     """
 
     def __init__(
@@ -134,14 +135,14 @@ class Worker:
         for name in (b"blobs", b"jobs"):
             os.makedirs(os.path.join(options.folder, name), 0o700, exist_ok=True)
         self._pool = worker_pool()
-        with self._pool.loop.holding():  # coordinators and members may answer before all is here
+        with self._pool.loop.holding():  # coordinators and members may reply before all components exist
             self._assemble(tls, make_link)
         self._pool.loop.soon(lambda: self._pool.loop.add(self))
 
     def _assemble(
         self, tls: ssl.SSLContext | None, make_link: Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]
     ) -> None:
-        """Makes the parts that know of each other."""
+        """Creates the worker's components, which refer to each other, and recovers the outputs on disk."""
         options = self._options
         server = self._server
         host = options.host or socket.gethostname()
@@ -157,7 +158,7 @@ class Worker:
         )
         blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk, is_cache=True)
         self.blobs = blobs
-        self.puller = BlobPuller(blobs, lambda ask: self._link.say(ask))
+        self.puller = BlobPuller(blobs, lambda request: self._link.say(request))
         self._removal = Removal(self._disk, self)
         self._parts = PartAgent(
             options.folder,
@@ -168,13 +169,13 @@ class Worker:
             options.note,
             options.scrub_s,
         )
-        share = options.memory_bytes // options.slots
+        slot_memory_bytes = options.memory_bytes // options.slots
         self._place = Place(
             blobs,
             StepContextCache(blobs),
             self.puller,
             self._disk,
-            share,
+            slot_memory_bytes,
             self,
             tls,
             options.note,
@@ -190,12 +191,12 @@ class Worker:
             os.path.join(options.folder, b"inputs"),
             options.addresses,
             server,
-            lambda found: self.soon(lambda: self._link.say(found)),
+            lambda reply: self.soon(lambda: self._link.say(reply)),
         )
         counts = ToldCounts(server.counts, self._disk)
         facts = Facts(self.name, options.slots, options.memory_bytes, host, options.addresses, own_build(), counts)
         self._next_look = 0.0
-        self._errors: dict[str, float] = {}  # of the connection, since it last worked, and when they were written
+        self._errors: dict[str, float] = {}  # when each error was last logged, since the connection last worked
         self._link = make_link(self._pool.loop, facts, self)
 
     @property
@@ -203,7 +204,7 @@ class Worker:
         return os.path.join(self._options.folder, b"jobs")
 
     def _find_held(self, job: bytes) -> None:
-        """Lists the outputs that an earlier process has left in the folder of a job, and removes all else."""
+        """Registers the outputs that an earlier process left in a job's directory, and removes all other files."""
         folder = os.path.join(self._jobs_folder, job)
         for name in os.listdir(folder):
             path = os.path.join(folder, name)
@@ -213,16 +214,16 @@ class Worker:
                 with contextlib.suppress(OSError):
                     os.unlink(path)
                 continue
-            size, check = file_check(path)
-            self.hold(HeldFile(os.fsdecode(name), size, bytes.fromhex(check)))
+            size, checksum = file_check(path)
+            self.hold(HeldFile(os.fsdecode(name), size, bytes.fromhex(checksum)))
 
     def hold(self, file: HeldFile) -> None:
-        """Lists an output that somebody has put into the folder of its job."""
+        """Registers an output that is already in its job's directory, and charges it to the disk budget."""
         self._disk.give(-file.size_bytes)
         self._held.add(file)
 
     def _take_copy(self, file: HeldFile) -> None:
-        """Lists a copy soon, because readers may need it."""
+        """Registers a copied output and requests an early heartbeat, because readers may be waiting for it."""
         self._held.add(file)
         self._link.beat_soon()
 
@@ -230,26 +231,29 @@ class Worker:
 
     def running(self) -> list[RunningAttempt]:
         """Returns all attempts that have not ended."""
-        return [one for job in self._jobs.values() for one in job.running()]
+        return [attempt for job in self._jobs.values() for attempt in job.running()]
 
     def new_files(self, *, anew: bool) -> tuple[HeldFile, ...]:
-        """Returns files that no heartbeat has named; with ``anew``, a new generation begins, which knows of none."""
+        """Returns the held files that no heartbeat has reported yet.
+
+        With ``anew``, a new generation begins, so all files and dataset parts are reported again.
+        """
         if anew:
             self._parts.tell_all()
         return self._held.untold(anew=anew)
 
     def take(self, message: object) -> None:
-        """Does what the coordinator wants."""
+        """Handles a message from the coordinator, logging any error."""
         self._try(lambda: self._take(message))
 
     def soon(self, call: Callable[[], None]) -> None:
-        """Has the thread do something for a job. Any thread may call this."""
+        """Schedules a call on the event loop's thread, logging any error. Thread-safe."""
         self._pool.loop.soon(lambda: self._try(call))
 
     def _try(self, call: Callable[[], None]) -> None:
-        """Does something for one job. If that fails, other jobs go on: an error that the loop gets ends them all.
+        """Runs a call and logs any exception, because an exception that reaches the event loop would end all jobs.
 
-        What is not done then is not lost: the coordinator notices that an attempt is missing, and gives it out again.
+        The failed work is not lost: the coordinator notices that an attempt is missing and reassigns it.
         """
         try:
             call()
@@ -257,6 +261,7 @@ class Worker:
             self._options.note(f"an operation failed: {clipped(told(error), TEXT_MAX)}")
 
     def _take(self, message: object) -> None:
+        """Passes a message from the coordinator to the component that handles it."""
         match message:
             case wire.StartAttempt():
                 self._start(message)
@@ -285,7 +290,7 @@ class Worker:
                 self._parts.take(message)
 
     def _start(self, message: wire.StartAttempt) -> None:
-        """Starts an attempt. If its job can have no folder here, it has failed."""
+        """Starts an attempt, or reports it as failed if its job's directory cannot be set up."""
         attempt = message.attempt
         self._needed_at = time.monotonic()
         try:
@@ -300,14 +305,14 @@ class Worker:
             self._say(wire.AttemptFailed(attempt, 1, class_of(error), kind, text))
 
     def lose_lease(self) -> None:
-        """Ends all attempts. Outputs stay."""
+        """Aborts all attempts, but keeps their finished outputs."""
         for name, job in list(self._jobs.items()):
             job.close()
             self._clear(name)
         self._jobs.clear()
 
     def link_changed(self, text: str, error: MrcoreError | None) -> None:
-        """Writes what has happened to the connection into the log. Errors that repeat are written once in a while."""
+        """Logs a change of the connection's state, rate-limiting repeated errors."""
         now = time.monotonic()
         if error is None:
             self._errors.clear()
@@ -320,11 +325,13 @@ class Worker:
     # ---- jobs -----------------------------------------------------------------------------------------
 
     def _folder(self, step: str) -> bytes:
+        """Returns the directory of the job that a step belongs to, creating it if needed."""
         folder = os.path.join(self._jobs_folder, job_of_step(step).encode())
         os.makedirs(folder, 0o700, exist_ok=True)
         return folder
 
     def _job(self, attempt: AttemptId) -> JobHere:
+        """Returns this worker's state for the attempt's job, creating it if needed."""
         name = job_of_step(attempt.job)
         if name not in self._jobs:
             folder = self._folder(attempt.job)
@@ -338,17 +345,23 @@ class Worker:
         return self._jobs[name]
 
     def _say(self, message: wire.FromWorker) -> None:
+        """Sends a message about an attempt to the coordinator.
+
+        A finished attempt's output is registered first. For a failed attempt, the traceback is rewritten to use the
+        driver's paths, and a disk-full error gets the host, the directory and a remedy.
+        """
         if isinstance(message, wire.AttemptFinished) and os.path.lexists(self._path_of(message)):
             self._held.add(HeldFile(message.output, message.output_bytes, message.output_check))
         if isinstance(message, wire.AttemptFailed) and message.user_traceback:
             message = msgspec.structs.replace(message, user_traceback=as_on_driver(message.user_traceback))
         if isinstance(message, wire.AttemptFailed) and message.text.startswith(NO_SPACE):
-            where = f"{socket.gethostname()}: {shown(self._options.folder)}"
-            how = "free some, or start its worker with another --dir (Dask: --local-directory, Ray: MRCORE_RAY_TMP)"
-            message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {where}: {how}")
+            location = f"{socket.gethostname()}: {shown(self._options.folder)}"
+            remedy = "free some, or start its worker with another --dir (Dask: --local-directory, Ray: MRCORE_RAY_TMP)"
+            message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {location}: {remedy}")
         self._link.say(message)
 
     def _say_parts(self, news: DatasetNews) -> None:
+        """Reports changes of dataset parts to the membership layer and to the coordinator."""
         if self._members is not None:
             self._members.parts.hear(news)
         self._link.say(news)
@@ -357,6 +370,7 @@ class Worker:
         return os.path.join(self._jobs_folder, job_of_step(message.attempt.job).encode(), message.output.encode())
 
     def _forget(self, step: str) -> None:
+        """Stops serving a step's outputs and starts deleting its files in the background."""
         self._server.forget(step)
         self._copies.forget(step)
         self._held.forget(step)
@@ -366,10 +380,10 @@ class Worker:
         self._removal.begin(name, self._folder(step), f"{step}.".encode(), lambda: self._clear(name))
 
     def _clear(self, name: str) -> None:
-        """Removes the folder of a job, unless it runs here or has outputs that somebody may need."""
+        """Removes a job's directory, unless the job has running attempts or outputs on this worker."""
         job = self._jobs.get(name)
         is_needed = self._held.has(name) or (job is not None and job.running())
-        if not is_needed and not self._removal.is_busy(name):  # it will clear the rest
+        if not is_needed and not self._removal.is_busy(name):  # a running removal calls this again
             if job is not None:
                 del self._jobs[name]
                 job.close()
@@ -379,11 +393,11 @@ class Worker:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds between two looks at the jobs."""
+        """The interval between housekeeping passes, in seconds."""
         return LOOK_S
 
     def work(self, now_ns: int) -> None:
-        """Has jobs without attempts give their processes back, and removes what nobody needs."""
+        """Does periodic housekeeping: releases the processes of idle jobs and removes unused files."""
         now = time.monotonic()
         if now >= self._next_look:
             self._next_look = now + LOOK_S
@@ -397,41 +411,46 @@ class Worker:
                 self._try(lambda: members.look_after(jobs, has_coordinator=self._link.is_up))
             for name, job in list(self._jobs.items()):
                 self._try(lambda name=name, job=job: self._rest(name, job))  # type: ignore[misc]
-            parts = self._parts.held_bytes
-            if not self._jobs and not self._held and not self._removal.is_busy() and parts is not None:
-                self._disk.give(self._disk.held - self.blobs.held - parts)  # of processes that were killed
+            dataset_bytes = self._parts.held_bytes
+            if not self._jobs and not self._held and not self._removal.is_busy() and dataset_bytes is not None:
+                # Release bytes reserved by killed processes.
+                self._disk.give(self._disk.held - self.blobs.held - dataset_bytes)
 
     def _rest(self, name: str, job: JobHere) -> None:
+        """Releases an idle job's processes, and removes its directory if it holds no outputs."""
         if job.rest():
             self._clear(name)
 
     def leave(self, error: BaseException | None) -> None:
-        """Notes the error that ended the thread, if there was one. The process ends then."""
+        """Logs the error that ended the event loop's thread, if any. The process then exits."""
         if error is not None:
             self._options.note(f"the worker is stopping: {type(error).__name__}: {error}")
 
-    # ---- the end ----------------------------------------------------------------------------------------
+    # ---- shutdown ---------------------------------------------------------------------------------------
 
     def drain(self, timeout_s: float) -> None:
-        """Asks for no new attempts. Those that are on their way still run. The caller closes the worker in time."""
+        """Asks the coordinator to assign no new attempts.
+
+        Attempts that were already sent still run. The caller must close the worker within the timeout.
+        """
         self._link.say(wire.Drain(1, max(1, int(timeout_s * 1e9))))
 
     def is_awaited(self) -> bool:
-        """Whether a job would lose work if this worker closed now: an attempt, or an output of a step that runs."""
+        """Returns whether closing now would lose a job's work: an attempt, or an output of a running step."""
         return self._link.is_awaited(has_outputs=bool(self._held))
 
     @property
     def idle_s(self) -> float:
-        """Seconds since a job last needed this worker, or since it started. Any thread may ask."""
+        """Seconds since a job last needed this worker, or since it started. Thread-safe."""
         return time.monotonic() - self._needed_at
 
     @property
     def public_host(self) -> str:
-        """The address that the coordinator wants in the place of a loopback one; empty: none. Any thread may ask."""
+        """The host that the coordinator wants advertised instead of a loopback address, or empty. Thread-safe."""
         return self._link.public_host
 
     def close(self) -> None:
-        """Ends all attempts, says goodbye, and leaves the folder to another process."""
+        """Aborts all attempts, notifies the coordinator, and releases the directory for another process."""
         self._pool.loop.remove(self)
         self._removal.close()
         self.lose_lease()
