@@ -127,11 +127,11 @@ class ChordNode:
     def visit(self, member: Member, number: int = 0) -> list[Action]:
         """Asks a member for its neighbours. The :class:`EndVisit` with this number has them."""
 
-        def hear(member: Member, step: Step | None) -> None:
-            found = (None, ()) if step is None else (step.predecessor, step.successors)
-            self._questions.actions.append(EndVisit(number, member, *found))
+        def on_reply(member: Member, step: Step | None) -> None:
+            neighbours = (None, ()) if step is None else (step.predecessor, step.successors)
+            self._questions.actions.append(EndVisit(number, member, *neighbours))
 
-        self._questions.ask(AskStep, member, hear, member.id)
+        self._questions.ask(AskStep, member, on_reply, member.id)
         return self._take_actions()
 
     def handle_message(self, message: Message) -> list[Action]:

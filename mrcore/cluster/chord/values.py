@@ -175,8 +175,8 @@ class ValueNode(ChordNode):
     ) -> None:
         """Looks up the replicas of a position, sends each a request of type ``kind``, then calls ``on_done``."""
 
-        def ask(member: Member, hear: Then) -> None:
-            self._questions.ask(kind, member, hear, *fields)
+        def ask(member: Member, on_reply: Then) -> None:
+            self._questions.ask(kind, member, on_reply, *fields)
 
         def start(search: Search) -> None:
             members = (search.owner, *search.successors) if search.owner else ()

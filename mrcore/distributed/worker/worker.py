@@ -338,10 +338,10 @@ class Worker:
             printed = PrintedLogs(folder)
             settings = WorkerSettings(folder, folder, os.urandom(32), 0, 1, Watcher(), printed, is_apart=True)
 
-            def make(say: Callable[[wire.FromWorker], None]) -> JobAttempts:
-                return JobAttempts(self._pool, settings, self._disk, listen(folder), say)
+            def create_attempts(send: Callable[[wire.FromWorker], None]) -> JobAttempts:
+                return JobAttempts(self._pool, settings, self._disk, listen(folder), send)
 
-            self._jobs[name] = JobHere(folder, self._place, make, self._say)
+            self._jobs[name] = JobHere(folder, self._place, create_attempts, self._say)
         return self._jobs[name]
 
     def _say(self, message: wire.FromWorker) -> None:
