@@ -1,17 +1,11 @@
-"""Clocks that keep causes before effects, whatever the clocks of the machines say.
+"""Clocks that order causes before their effects, even when the machines' wall clocks disagree.
 
-======================  ========================  =============  ==================  ==================================
-clock                   its stamps say            size           needs               use it for
-======================  ========================  =============  ==================  ==================================
-:mod:`lamport`          a cause is before what    one number     nothing             an order that all agree on
-                        it led to
-:mod:`vector`           that, and which events    one number a   a name for each     finding changes that nobody saw
-                        know nothing of each      node           node                of each other
-                        other
-:mod:`hybrid`           that a cause is before    64 bits        clocks that are     logs and histories that people
-                        its effects, and about                   nearly right        read
-                        when it was
-:mod:`interval`         that something is over    two numbers    a bound for how     who must be right for clients
-                        everywhere                               wrong a clock is    that talk past us
-======================  ========================  =============  ==================  ==================================
+- :mod:`lamport`: one number, with no requirements. Use it for an order of events that all nodes agree on.
+- :mod:`vector`: one number per node; each node needs a name. Use it to detect concurrent changes.
+- :mod:`hybrid`: 64 bits that also give the approximate time; wall clocks must be nearly right. Use it for logs and
+  histories that people read.
+- :mod:`interval`: two numbers that show when a time has passed on all machines; the clock error must be bounded. Use it
+  when the order must also hold for clients that communicate outside the system.
+
+:mod:`offset` estimates another machine's clock offset from its hybrid timestamps.
 """

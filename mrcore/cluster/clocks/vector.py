@@ -1,7 +1,8 @@
-"""Vector clocks: stamps that also say which events know nothing of each other.
+"""Vector clocks: timestamps that capture causal order and also detect concurrent events.
 
-A stamp counts the events of each node that its event knows of. Mattern, "Virtual Time and Global States of Distributed
-Systems", 1989, section 4; Fidge, "Timestamps in Message-Passing Systems That Preserve the Partial Ordering", 1988.
+A timestamp counts, for each node, the events in its own event's causal history. Mattern, "Virtual Time and Global
+States of Distributed Systems", 1989, section 4; Fidge, "Timestamps in Message-Passing Systems That Preserve the Partial
+Ordering", 1988.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ class Order(enum.Enum):
 
     BEFORE = "before"  # the first may have caused the second
     AFTER = "after"
-    EQUAL = "equal"  # they know the same events
-    CONCURRENT = "concurrent"  # neither knows of the other
+    EQUAL = "equal"  # both have the same causal history
+    CONCURRENT = "concurrent"  # neither happened before the other
 
 
 class VectorClock:
-    """A stamp, which never changes. A node that is not in it has had no event.
+    """An immutable vector timestamp. A missing node has a count of 0.
 
     Args:
-        counts: how many events of each node it knows.
+        counts: the number of events seen from each node.
 
     Raises:
         ValueError: a count is below 0.
@@ -52,19 +53,19 @@ class VectorClock:
         return f"VectorClock({self._counts})"
 
     def stamp(self, node: str) -> VectorClock:
-        """Returns the stamp of the next event of a node."""
+        """Returns the timestamp of the next event at a node."""
         return VectorClock(self._counts | {node: self[node] + 1})
 
     def merge(self, other: VectorClock) -> VectorClock:
-        """Returns what knows all that either knows. Cost: as many steps as there are nodes."""
+        """Returns the element-wise maximum of both timestamps, in time linear in the number of nodes."""
         return VectorClock({node: max(self[node], other[node]) for node in (*self, *other)})
 
     def receive(self, stamp: VectorClock, node: str) -> VectorClock:
-        """Returns the stamp of the arrival of a message at a node."""
+        """Returns the timestamp for the arrival at ``node`` of a message that carries ``stamp``."""
         return self.merge(stamp).stamp(node)
 
     def order(self, other: VectorClock) -> Order:
-        """Returns how the event of this stamp is related to another one."""
+        """Returns the causal order of this timestamp relative to another."""
         is_less = any(self[node] < other[node] for node in other)
         is_more = any(self[node] > other[node] for node in self)
         if is_less and is_more:

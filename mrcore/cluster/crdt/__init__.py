@@ -1,18 +1,19 @@
-"""State that many replicas change at once, and that becomes the same on all of them in whatever order changes arrive.
+"""Conflict-free replicated data types: replicas update concurrently, and converge in any delivery order.
 
 =====================  =================================  ======================================================
 module                 type                               concurrent changes
 =====================  =================================  ======================================================
 :mod:`g_counter`       ``GCounter``                       add up
-:mod:`pn_counter`      ``PNCounter``                      add up, downwards, too
-:mod:`g_set`           ``GSet``                           are all there
-:mod:`or_set`          ``ORSet``                          an add wins against a removal that has not seen it
-:mod:`lww_register`    ``LWWRegister``                    the one with the larger stamp stays
-:mod:`mv_register`     ``MVRegister``                     all stay, until somebody who has seen them writes
-:mod:`or_map`          ``ORMap``                          as in its values; an update wins against a removal
-:mod:`hyperloglog`     ``HyperLogLog``                    are all estimated
+:mod:`pn_counter`      ``PNCounter``                      add up, including decrements
+:mod:`g_set`           ``GSet``                           are all kept
+:mod:`or_set`          ``ORSet``                          an add wins over a concurrent removal
+:mod:`lww_register`    ``LWWRegister``                    the write with the larger timestamp wins
+:mod:`mv_register`     ``MVRegister``                     are all kept until a write that has seen them
+:mod:`or_map`          ``ORMap``                          merge per value; an update wins over a removal
+:mod:`hyperloglog`     ``HyperLogLog``                    all count toward the estimate
 =====================  =================================  ======================================================
 
-:mod:`lattice` says what they have in common, :mod:`contexts` how they know what they have seen, and :mod:`causal` is
-the state of the three that can forget.
+Start with :mod:`lattice`, the common interface. :mod:`contexts` tracks the updates that a state has seen, and
+:mod:`causal` is the base of the three types that support removal. Unlike :mod:`mrcore.cluster.raft`, an update needs no
+leader or quorum.
 """

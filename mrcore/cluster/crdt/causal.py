@@ -1,9 +1,10 @@
-"""The state of CRDTs that can forget: what is there, each with the dot of the change that put it there.
+"""The base of CRDTs that support removal: each live entry is tagged with the dot (update ID) that added it.
 
-A dot that one state has and the other one lacks is new to the other, or was taken away there; its context tells which.
-So nothing has to be kept of what was taken away. Sets, registers and maps differ only in what a change replaces, and
-all have this join. For sets it is that of Bieniusa et al., "An optimized conflict-free replicated set", INRIA RR-8083,
-2012. Almeida, Shoker and Baquero, "Delta State Replicated Data Types", JPDC 111, 2018, extend it to deltas and maps.
+If one state has a dot and another lacks it, the dot is either new to the second state or was removed there, and that
+state's causal context shows which. So removals need no tombstones. Sets, registers and maps share this join and differ
+only in which entries an update replaces. For sets it is the join of Bieniusa et al., "An optimized conflict-free
+replicated set", INRIA RR-8083, 2012. Almeida, Shoker and Baquero, "Delta State Replicated Data Types", JPDC 111, 2018,
+extend it to deltas and maps.
 """
 
 from __future__ import annotations
@@ -20,30 +21,30 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 Path = tuple[Value, ...]
-"""What a dot stands for: an element of a set, or the value of a register; in a map, its key comes before that."""
+"""The entry that a dot tags: a set element or register value, preceded by the keys of any enclosing maps."""
 
 
 class _Form(msgspec.Struct, array_like=True, frozen=True):
-    """A state as it is sent. Replicas are named once, and by their place in ``replicas`` after that."""
+    """The wire format of a state. Each replica is listed once, and then referred to by its index in ``replicas``."""
 
     kind: str
     pruned_below: Natural
     replicas: list[Replica]
-    counts: list[Natural]  # one a replica: the version vector
+    counts: list[Natural]  # the version vector, with one count per replica
     cloud: list[tuple[Natural, Positive]]
     live: list[tuple[Natural, Positive, list[Any]]]
 
 
 class Causal(Lattice):
-    """A state of dots.
+    """A CRDT state whose entries are tagged with dots (update IDs).
 
     Args:
-        context: that of the map in which this is a value.
+        context: the causal context of the enclosing map, if this state is a value in a map.
 
     Attributes:
-        context: the dots that were seen.
-        kind: the name of the type; states of one kind can be joined.
-        depth: how long each path is.
+        context: the dots seen so far.
+        kind: the name of the type; only states of the same kind can be joined.
+        depth: the length of each entry's path.
     """
 
     __slots__ = ("_live", "context")
@@ -55,7 +56,7 @@ class Causal(Lattice):
         self._live: dict[Dot, Path] = {}
 
     def join(self, other: Self, /) -> bool:
-        """Takes over all changes that ``other`` knows. Cost of a delta: as its own size."""
+        """Merges ``other`` into this state, or returns False if it is stale. A delta costs time linear in its size."""
         if self._is_late(other):
             return False
         for dot in other.context.among(self._live):
@@ -68,56 +69,61 @@ class Causal(Lattice):
         return True
 
     def prune(self, incarnation: int) -> None:
-        """Forgets the replicas with a smaller incarnation, which have left for good. What they put here stays.
+        """Forgets the replicas with a smaller incarnation, which have left permanently. Their entries remain.
 
-        Before any replica does this, nobody may take deltas of those that have left any more, the others write with
-        this incarnation or a later one, and then have joined each other's states. ``docs/library/crdts.md`` says why.
+        Before any replica prunes, all remaining replicas must stop accepting deltas from the departed ones, switch to
+        this incarnation or a later one, and then join each other's states. ``docs/library/crdts.md`` explains why.
         """
         self.context.prune(incarnation)
 
     def encode(self) -> bytes:
         """Returns the state as bytes."""
         context = self.context
-        named = dict.fromkeys([*context.counts, *(dot[0] for dot in context.cloud), *(dot[0] for dot in self._live)])
-        places = {replica: place for place, replica in enumerate(sorted(named))}
+        replicas = dict.fromkeys([*context.counts, *(dot[0] for dot in context.cloud), *(dot[0] for dot in self._live)])
+        indexes = {replica: index for index, replica in enumerate(sorted(replicas))}
         form = _Form(
             self.kind,
             context.pruned_below,
-            list(places),
-            [context.counts.get(replica, 0) for replica in places],
-            sorted((places[replica], number) for replica, number in context.cloud),
-            sorted((places[replica], number, list(path)) for (replica, number), path in self._live.items()),
+            list(indexes),
+            [context.counts.get(replica, 0) for replica in indexes],
+            sorted((indexes[replica], number) for replica, number in context.cloud),
+            sorted((indexes[replica], number, list(path)) for (replica, number), path in self._live.items()),
         )
         return msgspec.msgpack.encode(form)
 
     def _read(self, data: bytes) -> Self:
+        """Parses and validates an encoded state of this kind."""
         form = msgspec.msgpack.decode(data, type=_Form)
         state = self._empty()
         replicas = form.replicas
-        places = [place for place, _ in form.cloud] + [place for place, _, _ in form.live]
-        if form.kind != self.kind or len(form.counts) != len(replicas) or max(places, default=-1) >= len(replicas):
-            raise ValueError(f"it is {form.kind!r:.100}, or names replicas that it does not list")
+        indexes = [index for index, _ in form.cloud] + [index for index, _, _ in form.live]
+        if form.kind != self.kind or len(form.counts) != len(replicas) or max(indexes, default=-1) >= len(replicas):
+            raise ValueError(
+                f"the state has the wrong kind ({form.kind!r:.100}), or names replicas that it does not list"
+            )
         state.context.pruned_below = form.pruned_below
         state.context.counts = {replica: count for replica, count in zip(replicas, form.counts, strict=True) if count}
-        for place, number in form.cloud:
-            state.context.add((replicas[place], number))
-        for place, number, parts in form.live:
-            dot = (replicas[place], number)
+        for index, number in form.cloud:
+            state.context.add((replicas[index], number))
+        for index, number, parts in form.live:
+            dot = (replicas[index], number)
             path = tuple(map(read_value, parts))
             if dot not in state.context or dot in state._live or len(path) != self.depth:
-                raise ValueError("it has a duplicate, an entry outside its causal context, or one of another kind")
+                raise ValueError(
+                    "the state has an entry that is a duplicate, is outside its causal context, or is of another kind"
+                )
             state._put(dot, path)
         return state
 
     def _is_late(self, other: Self) -> bool:
-        """Whether it has something of pruned replicas that was never here, or is no longer here."""
-        below = self.context.pruned_below
-        return other.context.pruned_below < below and any(
-            dot[0].incarnation < below and dot not in self._live for dot in other._live
+        """Returns whether ``other`` predates a prune and has an entry of a pruned replica that this state lacks."""
+        pruned_below = self.context.pruned_below
+        return other.context.pruned_below < pruned_below and any(
+            dot[0].incarnation < pruned_below and dot not in self._live for dot in other._live
         )
 
     def _change(self, replaced: Iterable[Dot], replica: Replica | None = None, path: Path = ()) -> Self:
-        """Takes dots away, and puts something there if a replica is given; returns the delta."""
+        """Removes the ``replaced`` entries, adds ``path`` if a replica is given, and returns the delta."""
         delta = self._empty()
         for dot in replaced:
             delta.context.add(dot)

@@ -1,9 +1,9 @@
-"""Dot contexts: which changes a state has seen, in any order.
+"""Causal contexts: the set of updates that a state has seen, which may arrive in any order.
 
-Each change that adds something has a *dot*: the replica that made it, and its number there, from 1. A context is a
-version vector, which says up to which number all dots of a replica were seen, and a *cloud* of single dots beyond
-that. Without the cloud, a delta that overtakes another one would pass for both. The term is from Almeida, Shoker and
-Baquero, "Delta State Replicated Data Types", JPDC 111, 2018, the part on causal CRDTs.
+Each update that adds an entry has a *dot*: the replica that made it, and its sequence number there, starting at 1. A
+context consists of a version vector, which records the number up to which all dots of a replica were seen, and a
+*cloud* of individual dots beyond that. Without the cloud, a delta that overtakes another would mark both as seen. The
+term is from Almeida, Shoker and Baquero, "Delta State Replicated Data Types", JPDC 111, 2018, the part on causal CRDTs.
 
       a: 1 2 3 4 5 . 7      vector  a: 5       cloud  a.7
       b: 1 2                        b: 2
@@ -24,11 +24,12 @@ Dot = tuple[Replica, int]
 
 
 class DotContext:
-    """The dots that a state has seen.
+    """The dots (update IDs) that a state has seen.
 
     Attributes:
         counts: the version vector.
-        cloud: dots beyond it, as the keys; never the one that would come next in the vector.
+        cloud: a dict whose keys are the dots beyond the vector; a dot that directly follows the vector is merged into
+            it.
         pruned_below: replicas with a smaller incarnation have left, and all their dots count as seen.
     """
 
@@ -44,20 +45,22 @@ class DotContext:
         return number <= self.counts.get(replica, 0) or dot in self.cloud or replica.incarnation < self.pruned_below
 
     def __len__(self) -> int:
-        """Returns the number of entries, which decides about the size."""
+        """Returns the number of stored entries, which determines the size of the context."""
         return len(self.counts) + len(self.cloud)
 
     def next_dot(self, replica: Replica) -> Dot:
-        """Returns the dot of the next change of a replica, which has all its own dots in this context.
+        """Returns the dot for a replica's next update. This context must contain all of the replica's earlier dots.
 
         Raises:
-            ValueError: the name cannot be used any more: the replica was pruned, or others know dots of it that it
-                does not know, because it started again without its state.
+            ValueError: the replica needs a new incarnation. It was pruned, or it restarted without its state and other
+                replicas have updates from it that it has lost.
         """
         number = self.counts.get(replica, 0) + 1
         is_reused = any(other == replica for other, _ in self.cloud)
         if is_reused or replica.incarnation < self.pruned_below or number > NUMBER_MAX:
-            raise ValueError(f"{replica} needs a new incarnation: others have newer updates of it, or it was pruned")
+            raise ValueError(
+                f"{replica} needs a new incarnation: it has lost updates that other replicas have, or it was pruned"
+            )
         return replica, number
 
     def add(self, dot: Dot) -> None:
@@ -74,24 +77,24 @@ class DotContext:
         self.counts[replica] = number
 
     def join(self, other: DotContext) -> None:
-        """Marks all dots as seen that the other context has."""
+        """Marks all dots of the other context as seen."""
         if other.pruned_below > self.pruned_below:
             self.prune(other.pruned_below)
-        is_raised = False
+        has_advanced = False
         for replica, count in other.counts.items():
             if count > self.counts.get(replica, 0) and replica.incarnation >= self.pruned_below:
                 self.counts[replica] = count
-                is_raised = True
-        if is_raised and self.cloud:
-            ahead = sorted(self.cloud)
+                has_advanced = True
+        if has_advanced and self.cloud:
+            cloud_dots = sorted(self.cloud)
             self.cloud = {}
-            for dot in ahead:
+            for dot in cloud_dots:
                 self.add(dot)
         for dot in sorted(other.cloud):
             self.add(dot)
 
     def among(self, dots: Mapping[Dot, object]) -> list[Dot]:
-        """Returns those of some dots that this context has. Cost: as the smaller of both."""
+        """Returns the keys of ``dots`` that are in this context, iterating over the smaller of the two if possible."""
         if self.pruned_below or sum(self.counts.values()) + len(self.cloud) > len(dots):
             return [dot for dot in dots if dot in self]
         vector = [(replica, number) for replica, count in self.counts.items() for number in range(1, count + 1)]

@@ -1,7 +1,7 @@
 """A counter that only grows: each replica counts for itself, and the value is the sum.
 
-A delta has the whole count of its replica, not what was added. So it may arrive twice, and a later one makes up for one
-that was lost.
+A delta carries its replica's total count rather than the increment. So it may arrive twice, and a later delta makes up
+for a lost one.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ class GCounter(Lattice):
 
     def __init__(self) -> None:
         self._counts: dict[Replica, int] = {}
-        self._pruned = _NOT_PRUNED  # replicas below this incarnation have left; what they have counted together
+        self._pruned = _NOT_PRUNED  # (the incarnation below which replicas are pruned, the sum of their counts)
 
     def add(self, replica: Replica, amount: int = 1) -> Self:
-        """Counts; returns the delta.
+        """Adds ``amount`` to the counter and returns the delta.
 
         Raises:
-            ValueError: the amount is below 0 or far too large, or the replica was pruned.
+            ValueError: the amount is negative, the count would overflow, or the replica was pruned.
         """
         counts = self._counts
         count = counts.get(replica, 0) + amount
@@ -47,28 +47,29 @@ class GCounter(Lattice):
         return delta
 
     def join(self, other: Self, /) -> bool:
-        """Takes over what ``other`` has counted, except from replicas that were pruned here."""
+        """Merges the counts of ``other``, ignoring replicas that were pruned here."""
         counts = self._counts
         if other._pruned > self._pruned:
             self._forget(other._pruned)
-        below = self._pruned[0]
+        pruned_below = self._pruned[0]
         for replica, count in other._counts.items():
-            if count > counts.get(replica, 0) and replica[0] >= below:
+            if count > counts.get(replica, 0) and replica[0] >= pruned_below:
                 counts[replica] = count
         return True
 
     def value(self) -> int:
-        """Returns the sum."""
+        """Returns the sum of all replicas' counts."""
         return self._pruned[1] + sum(self._counts.values())
 
     def prune(self, incarnation: int) -> None:
-        """Keeps only the sum of the replicas with a smaller incarnation, which have left for good.
+        """Keeps only the sum of the replicas with a smaller incarnation, which have left permanently.
 
-        The same must have been done before as for :meth:`mrcore.cluster.crdt.causal.Causal.prune`.
+        The preconditions are those of :meth:`mrcore.cluster.crdt.causal.Causal.prune`.
         """
         if incarnation > self._pruned[0]:
-            gone = sum(count for replica, count in self._counts.items() if replica.incarnation < incarnation)
-            self._forget((incarnation, min(self._pruned[1] + gone, NUMBER_MAX)))  # only forged counts are so large
+            pruned_total = sum(count for replica, count in self._counts.items() if replica.incarnation < incarnation)
+            # Only forged counts can reach NUMBER_MAX.
+            self._forget((incarnation, min(self._pruned[1] + pruned_total, NUMBER_MAX)))
 
     def encode(self) -> bytes:
         """Returns the state as bytes."""
@@ -80,10 +81,11 @@ class GCounter(Lattice):
         state._pruned = form.pruned
         state._counts = dict(form.counts)
         if any(replica.incarnation < form.pruned[0] for replica in state._counts):
-            raise ValueError("it counts a pruned replica")
+            raise ValueError("the state has a count for a pruned replica")
         return state
 
     def _forget(self, pruned: tuple[int, int]) -> None:
+        """Stores a new (incarnation, pruned total) pair, and drops the counts of replicas below that incarnation."""
         self._pruned = pruned
         for replica in [replica for replica in self._counts if replica.incarnation < pruned[0]]:
             del self._counts[replica]

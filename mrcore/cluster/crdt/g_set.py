@@ -19,13 +19,13 @@ class GSet(Lattice):
     __slots__ = ("_elements",)
 
     def __init__(self) -> None:
-        self._elements: dict[Value, None] = {}  # as the keys
+        self._elements: dict[Value, None] = {}  # used as an ordered set
 
     def add(self, element: Value) -> Self:
-        """Puts an element into the set; returns the delta.
+        """Adds an element to the set and returns the delta.
 
         Raises:
-            ValueError: the set cannot hold it.
+            ValueError: the element is not a supported value.
         """
         delta = type(self)()
         delta._elements[check_value(element)] = None
@@ -33,7 +33,7 @@ class GSet(Lattice):
         return delta
 
     def join(self, other: Self, /) -> bool:
-        """Takes over all elements of ``other``."""
+        """Adds all elements of ``other``."""
         self._elements.update(other._elements)
         return True
 
@@ -53,6 +53,6 @@ class GSet(Lattice):
 
     def _read(self, data: bytes) -> Self:
         state = type(self)()
-        for found in msgspec.msgpack.decode(data, type=_Form).elements:
-            state._elements[read_value(found)] = None
+        for element in msgspec.msgpack.decode(data, type=_Form).elements:
+            state._elements[read_value(element)] = None
         return state

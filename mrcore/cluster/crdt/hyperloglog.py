@@ -1,10 +1,10 @@
-"""An estimate of how many distinct elements replicas have seen, which has at most 16 KiB when it is sent.
+"""A replicated estimate of the number of distinct elements, which takes at most 16 KiB when encoded.
 
-It is the sketch of ``mrcore distinct`` (:mod:`mrcore.engine.text.sketch`), whose kernel has the formulas and their
-sources (``csrc/aggregates/mr_hyperloglog.h``). There a task feeds whole texts to registers in native memory and sends
-them once; here one element at a time is added, and a delta has the one register that has changed. Registers are the
-same if the hashes are XXH3 with seed 0, so either can go on with what the other one has counted. A register keeps the
-largest rank that it has seen, which makes it a lattice; sketches that add, such as count-min, are none.
+This is the sketch that ``mrcore distinct`` uses (:mod:`mrcore.engine.text.sketch`); the formulas and their sources are
+in its kernel (``csrc/aggregates/mr_hyperloglog.h``). There, a task feeds whole texts into native registers and sends
+them once. Here, elements are added one at a time, and a delta holds the single affected register. With XXH3 hashes and
+seed 0 the registers are identical, so either implementation can continue from the other's state. Each register keeps
+the maximum rank seen, which makes the sketch a lattice, unlike additive sketches such as count-min.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _ALPHA = 0.7213475204444817  # 1 / (2 ln 2)
 
 
 class _Form(msgspec.Struct, array_like=True, frozen=True, tag="hyperloglog"):
-    """Either all registers, or those that are not 0 with their numbers: whatever is smaller."""
+    """The wire format: all registers, or (index, rank) pairs of the non-zero registers, whichever is smaller."""
 
     precision: int
     registers: bytes
@@ -28,23 +28,26 @@ class _Form(msgspec.Struct, array_like=True, frozen=True, tag="hyperloglog"):
 
 
 class HyperLogLog(Lattice):
-    """A sketch of a set that only grows. Of precision 14 it takes up to 1 MB of memory.
+    """A sketch that estimates the size of a grow-only set. At precision 14 it takes up to 1 MB of memory.
 
     Args:
-        precision: from 4 to 18: there are ``2**precision`` registers. 14 has a standard error of 0.81 %.
-        registers: to go on with, as :attr:`registers` has them.
+        precision: from 4 to 18, giving ``2**precision`` registers. 14 has a standard error of 0.81 %.
+        registers: the initial registers, in the format of :attr:`registers`.
 
     Raises:
-        ValueError: the precision is out of range, or no sketch of this precision has these registers.
+        ValueError: the precision is out of range, or the registers are invalid for this precision.
     """
 
     __slots__ = ("_precision", "_ranks")
 
     def __init__(self, precision: int = 14, registers: bytes = b"") -> None:
         if not 4 <= precision <= 18 or len(registers) not in (0, 1 << precision):
-            raise ValueError(f"a sketch of precision {precision} with {len(registers)} registers")
+            raise ValueError(
+                f"invalid sketch of precision {precision} with {len(registers)} registers: expected a precision from "
+                "4 to 18, and 0 or 2**precision registers"
+            )
         self._precision = precision
-        self._ranks = {number: rank for number, rank in enumerate(registers) if rank}  # of registers that are not 0
+        self._ranks = {index: rank for index, rank in enumerate(registers) if rank}  # non-zero registers only
         self._check()
 
     def add(self, hash64: int) -> Self:
@@ -55,97 +58,99 @@ class HyperLogLog(Lattice):
                 ``xxhash.xxh3_64_intdigest(element)``.
 
         Raises:
-            ValueError: it has more than 64 bits.
+            ValueError: the hash has more than 64 bits.
         """
         if hash64 >> 64:
-            raise ValueError(f"a hash of more than 64 bits: {hash64}")
-        tosses = (hash64 << self._precision | 1 << (self._precision - 1)) & ((1 << 64) - 1)
+            raise ValueError(f"the hash is negative or has more than 64 bits: {hash64}")
+        # The top bits select the register. The rank is the position of the first 1 in the remaining bits.
+        remaining_bits = (hash64 << self._precision | 1 << (self._precision - 1)) & ((1 << 64) - 1)
         delta = type(self)(self._precision)
-        delta._ranks[hash64 >> (64 - self._precision)] = 65 - tosses.bit_length()
+        delta._ranks[hash64 >> (64 - self._precision)] = 65 - remaining_bits.bit_length()
         self.join(delta)
         return delta
 
     def join(self, other: Self, /) -> bool:
-        """Takes over what ``other`` has seen.
+        """Merges ``other`` into this sketch.
 
         Raises:
-            ValueError: it has another precision.
+            ValueError: the precisions differ.
         """
         if other._precision != self._precision:
-            raise ValueError(f"sketches of precision {self._precision} and {other._precision}")
-        for number, rank in other._ranks.items():
-            if rank > self._ranks.get(number, 0):
-                self._ranks[number] = rank
+            raise ValueError(f"cannot merge sketches of precision {self._precision} and {other._precision}")
+        for index, rank in other._ranks.items():
+            if rank > self._ranks.get(index, 0):
+                self._ranks[index] = rank
         return True
 
     @property
     def registers(self) -> bytes:
-        """One byte a register, as :class:`mrcore.kernels.aggregates.hyperloglog.HyperLogLog` merges them."""
+        """One byte per register, as :class:`mrcore.kernels.aggregates.hyperloglog.HyperLogLog` merges them."""
         registers = bytearray(1 << self._precision)
-        for number, rank in self._ranks.items():
-            registers[number] = rank
+        for index, rank in self._ranks.items():
+            registers[index] = rank
         return bytes(registers)
 
     def value(self) -> float:
         """Returns the estimated number of distinct elements."""
         if not self._ranks:
             return 0.0
-        tosses = 64 - self._precision
+        rank_bits = 64 - self._precision
         size = 1 << self._precision
-        counts = [0] * (tosses + 2)
+        counts = [0] * (rank_bits + 2)
         for rank in self._ranks.values():
             counts[rank] += 1
         total = size * _tau(1 - counts[-1] / size) if counts[-1] else 0.0
-        for rank in range(tosses, 0, -1):
+        for rank in range(rank_bits, 0, -1):
             total = (total + counts[rank]) / 2
         total += size * _sigma(1 - len(self._ranks) / size)
         return _ALPHA * size * size / total if total else math.inf
 
     def encode(self) -> bytes:
         """Returns the state as bytes."""
-        is_full = len(self._ranks) > 1 << (self._precision - 2)
-        few = [] if is_full else sorted(self._ranks.items())
-        return msgspec.msgpack.encode(_Form(self._precision, self.registers if is_full else b"", few))
+        is_dense = len(self._ranks) > 1 << (self._precision - 2)
+        sparse = [] if is_dense else sorted(self._ranks.items())
+        return msgspec.msgpack.encode(_Form(self._precision, self.registers if is_dense else b"", sparse))
 
     def _read(self, data: bytes) -> Self:
         form = msgspec.msgpack.decode(data, type=_Form)
         if form.precision != self._precision:
-            raise ValueError(f"its precision is {form.precision}, not {self._precision}")
+            raise ValueError(f"the sketch's precision is {form.precision}, not {self._precision}")
         state = type(self)(form.precision, form.registers)
         state._ranks.update(form.few)
         state._check()
         return state
 
     def _check(self) -> None:
-        number = max(self._ranks, default=0)
-        rank = max(self._ranks.values(), default=0)
-        if number >> self._precision or rank > 65 - self._precision:
+        """Raises ValueError if a register's index or rank is out of range for the precision."""
+        max_index = max(self._ranks, default=0)
+        max_rank = max(self._ranks.values(), default=0)
+        if max_index >> self._precision or max_rank > 65 - self._precision:
             raise ValueError(f"a register is out of range for precision {self._precision}")
 
 
 def _sigma(empty: float) -> float:
-    """Corrects for registers that are 0; their share is below 1."""
+    """Returns the estimator's correction for zero registers, given their fraction ``empty`` (below 1)."""
     weight = 1.0
     total = empty
-    before = -1.0
-    while total != before:
+    previous_total = -1.0
+    while total != previous_total:
         empty *= empty
-        before = total
+        previous_total = total
         total = total + empty * weight
         weight = weight * 2
     return total
 
 
 def _tau(unfilled: float) -> float:
-    """Corrects for registers that are full."""
+    """Returns the estimator's correction for saturated registers, given the fraction that is not saturated."""
     if unfilled in (0, 1):
         return 0.0
     weight = 1.0
     total = 1 - unfilled
-    before = -1.0
-    while total != before:
+    previous_total = -1.0
+    while total != previous_total:
         unfilled = math.sqrt(unfilled)
-        before = total
+        previous_total = total
         weight = weight / 2
         total -= (1 - unfilled) ** 2 * weight
     return total / 3

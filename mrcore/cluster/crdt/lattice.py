@@ -1,7 +1,7 @@
-"""What all CRDTs have in common: states that can be joined, names of replicas, and the values that they hold.
+"""The base of all CRDTs: states that can be joined (merged), replica IDs, and the supported value types.
 
-A change is made at one replica and returns a *delta*: a small state of the same type. Whoever joins it has the change.
-States and deltas may be joined in any order, in any groups, and more than once.
+An update is made at one replica and returns a *delta*: a small state of the same type. Another replica applies the
+update by joining the delta. States and deltas may be joined in any order, in any grouping, and more than once.
 
 The types are those of Shapiro, Preguiça, Baquero and Zawirski, "A comprehensive study of Convergent and Commutative
 Replicated Data Types", INRIA RR-7506, 2011, section 3; the deltas those of Almeida, Shoker and Baquero, "Delta State
@@ -22,19 +22,22 @@ NUMBER_MAX = (1 << 63) - 1
 
 Atom = str | bytes | int
 Value = Atom | tuple[Atom, ...]
-"""What sets and registers hold. Whatever else you have, make bytes of it. Other types are refused, because 1 == 1.0 ==
-True: which of them stays in a set would depend on the order of joins."""
+"""The values that sets and registers can hold; encode anything else as bytes.
+
+Other types are rejected because 1 == 1.0 == True, so which of them remained in a set would depend on the order of
+joins.
+"""
 
 Natural = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
 Positive = Annotated[int, msgspec.Meta(ge=1, le=NUMBER_MAX)]
 
 
 class Replica(NamedTuple):
-    """The name under which a node changes states.
+    """The identity under which a node makes updates.
 
-    A node that starts again without all of its changes must take a larger incarnation, or it would name new ones like
-    old ones, and others would take them for seen. Incarnations that rise in the whole cluster, as those that
-    a coordinator gives out, are needed only for pruning.
+    A node that restarts without all of its updates must use a larger incarnation. Otherwise its new updates would reuse
+    old IDs, and other replicas would ignore them as already seen. Only pruning requires incarnations to increase across
+    the whole cluster, as they do when a coordinator assigns them.
     """
 
     incarnation: Natural
@@ -45,7 +48,7 @@ class Replica(NamedTuple):
 
 
 class Algebra(Protocol):
-    """What CRDTs and the aggregates of :mod:`mrcore.engine` promise of merging their states."""
+    """The merge properties that CRDTs and the aggregates of :mod:`mrcore.engine` declare."""
 
     @property
     def commutative(self) -> bool:
@@ -60,7 +63,7 @@ def check_resendable(algebra: Algebra) -> None:
     """Checks that states of this kind may arrive twice and in any order.
 
     Raises:
-        ValueError: they may not: each must be merged exactly once, or in order.
+        ValueError: each state must be merged exactly once, or in order.
     """
     for name in ("commutative", "idempotent"):
         if not getattr(algebra, name, False):
@@ -68,9 +71,10 @@ def check_resendable(algebra: Algebra) -> None:
 
 
 class Lattice(ABC):
-    """The state of a CRDT at one replica, or a delta. It belongs to one thread.
+    """The state of a CRDT at one replica, or a delta. Not thread-safe.
 
-    The two promises are in the type: whoever sends states until they arrive takes a ``Lattice``, and no sum is one.
+    The type guarantees that joins are commutative and idempotent. Code that retransmits states should require a
+    ``Lattice``, which rules out aggregates such as sums.
     """
 
     __slots__ = ()
@@ -79,64 +83,64 @@ class Lattice(ABC):
 
     @abstractmethod
     def join(self, other: Self, /) -> bool:
-        """Takes over all changes that ``other`` knows. ``other`` stays as it is, and shares nothing with this state.
+        """Merges all updates of ``other`` into this state, without modifying ``other`` or sharing data with it.
 
         Returns:
-            False if it was refused: it is late, because replicas that it knows were pruned here. Nothing has changed
-            then. Its sender needs this state before.
+            False, leaving this state unchanged, if ``other`` is stale: it has updates from replicas that were pruned
+            here. Its sender must join this state first.
         """
 
     @abstractmethod
     def value(self) -> Any:
-        """Returns what the state means to a user."""
+        """Returns the user-visible value of the state."""
 
     @abstractmethod
     def encode(self) -> bytes:
-        """Returns the state as bytes. Replicas that know the same changes have the same bytes."""
+        """Returns the state as bytes. Replicas that have seen the same updates produce the same bytes."""
 
     def decode(self, data: bytes, /) -> Self:
-        """Returns another state of this kind, which :meth:`encode` made of it. This one stays as it is.
+        """Decodes the output of :meth:`encode` into a new state of this kind, without modifying this state.
 
         Raises:
-            ProtocolError: no state of this kind has these bytes.
+            ProtocolError: the bytes are not the canonical encoding of a state of this kind.
         """
         try:
             state = self._read(data)
-            if state.encode() != data:  # doubles, a wrong order, zeros: all that has a shorter or another spelling
-                raise ValueError("its encoding is not canonical")
+            if state.encode() != data:  # rejects duplicates, a wrong order, zeros and any other alternative encoding
+                raise ValueError("the encoding is not canonical")
         except (ValueError, RecursionError) as error:
             raise ProtocolError(f"{len(data)} bytes: invalid {type(self).__name__}: {plain_text(str(error))}") from None
         return state
 
     @abstractmethod
     def _read(self, data: bytes) -> Self:
-        """Returns the state without looking at how it is spelt. Raises ValueError if there can be none like it."""
+        """Parses a state without checking that its encoding is canonical. Raises ValueError if it is invalid."""
 
 
 def check_value(value: Any) -> Value:
-    """Returns a value that sets and registers can hold.
+    """Returns ``value`` after checking that sets and registers can hold it.
 
     Raises:
-        ValueError: it is neither text, bytes, an integer of 64 bits with a sign, nor a tuple of these.
+        ValueError: the value is not a string, bytes, a signed 64-bit integer, or a tuple of these.
     """
     for part in value if type(value) is tuple else (value,):
         if type(part) is int:
-            is_fine = -NUMBER_MAX <= part <= NUMBER_MAX
+            is_valid = -NUMBER_MAX <= part <= NUMBER_MAX
         elif type(part) is str:
-            is_fine = part.isascii() or plain_text(part) == part
+            is_valid = part.isascii() or plain_text(part) == part
         else:
-            is_fine = type(part) is bytes
-        if not is_fine:
+            is_valid = type(part) is bytes
+        if not is_valid:
             raise ValueError(f"{value!r:.100} is not a string, bytes, a 64-bit number or a tuple of them")
-    found: Value = value
-    return found
+    valid_value: Value = value
+    return valid_value
 
 
 def read_value(found: Any) -> Value:
-    """Returns the value that msgspec has read. Raises ValueError like :func:`check_value`."""
+    """Returns a value decoded by msgspec, with a list turned into a tuple, after :func:`check_value`."""
     return check_value(tuple(found) if type(found) is list else found)
 
 
 def encode_value(value: Value) -> bytes:
-    """Returns the bytes by which values of all types can be ordered."""
+    """Returns a value as bytes, which serve as a sort key across all value types."""
     return msgspec.msgpack.encode(value)

@@ -1,7 +1,8 @@
-"""A register in which the write with the largest stamp stays (last writer wins). The others are lost.
+"""A last-writer-wins register: the write with the largest timestamp is kept, and the others are lost.
 
-Stamps are of a :class:`mrcore.cluster.HybridClock`. Before a delta of somebody else is joined, that clock is to receive
-its stamp, and a delta that it finds too far ahead is not to be joined: it would win against all writes until then.
+Timestamps come from a :class:`mrcore.cluster.HybridClock`. Before joining another replica's delta, pass its timestamp
+to that clock. If the clock rejects it as too far ahead, do not join the delta: it would override every write until that
+time.
 """
 
 from __future__ import annotations
@@ -28,12 +29,12 @@ class _Write(msgspec.Struct, array_like=True, frozen=True, tag="lww-register"):
     value: Any
 
     def rank(self) -> tuple[int, Replica, bytes]:
-        """Equal stamps are decided by the replica, and then by the value, lest replicas keep different ones."""
+        """Returns the sort key of the write. Ties are broken by replica, then value, so that all replicas agree."""
         return self.stamp, self.replica, encode_value(self.value)
 
 
 class LWWRegister(Lattice):
-    """One value."""
+    """A register that holds the value with the largest timestamp (last writer wins)."""
 
     __slots__ = ("_write",)
 
@@ -42,31 +43,31 @@ class LWWRegister(Lattice):
 
     @property
     def stamp(self) -> int:
-        """That of the write that stays; 0 if there was none."""
+        """The timestamp of the current value, or 0 if nothing was written."""
         return 0 if self._write is None else self._write.stamp
 
     def write(self, replica: Replica, value: Value, stamp: int) -> Self:
         """Writes a value; returns the delta.
 
         Args:
-            replica: who writes.
-            value: any that a set can hold.
-            stamp: the time. If it is not larger than :attr:`stamp`, the next larger one is taken: who has seen a
-                write replaces it, even with a clock that is behind.
+            replica: the writing replica.
+            value: a string, bytes, a signed 64-bit integer, or a tuple of these.
+            stamp: the timestamp. It is raised above :attr:`stamp` if necessary, so a replica always overwrites a write
+                that it has seen, even if its clock is behind.
 
         Raises:
             ValueError: the register cannot hold the value, or the stamp is out of range.
         """
-        later = max(stamp, self.stamp + 1)
-        if stamp < 0 or later > NUMBER_MAX:
-            raise ValueError(f"timestamp out of range: {later}")
+        effective_stamp = max(stamp, self.stamp + 1)
+        if stamp < 0 or effective_stamp > NUMBER_MAX:
+            raise ValueError(f"timestamp out of range: {effective_stamp}")
         delta = type(self)()
-        delta._write = _Write(later, replica, check_value(value))
+        delta._write = _Write(effective_stamp, replica, check_value(value))
         self._write = delta._write
         return delta
 
     def join(self, other: Self, /) -> bool:
-        """Takes over the write of ``other`` if it is the later one."""
+        """Adopts the write of ``other`` if it is later than this register's."""
         if other._write and (not self._write or other._write.rank() > self._write.rank()):
             self._write = other._write
         return True

@@ -1,4 +1,4 @@
-"""A register that keeps all values that were written concurrently, for its reader to decide."""
+"""A register that keeps all concurrently written values, and leaves the conflict to the reader."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from mrcore.cluster.crdt.lattice import Replica, Value, check_value, encode_valu
 
 
 class MVRegister(Causal):
-    """One value, or several that did not know of each other.
+    """A multi-value register: holds one value, or several that were written concurrently.
 
     Args:
-        context: that of the map in which this is a value.
+        context: the causal context of the enclosing map, if this register is a value in a map.
     """
 
     __slots__ = ()
@@ -27,5 +27,5 @@ class MVRegister(Causal):
         return self._change(self._live, replica, (check_value(value),))
 
     def value(self) -> tuple[Value, ...]:
-        """Returns the values, each once, in an order that is the same on all replicas; nothing was written: none."""
+        """Returns the distinct values, in the same order on all replicas; empty if nothing was written."""
         return tuple(sorted(dict.fromkeys(path[0] for path in self._live.values()), key=encode_value))

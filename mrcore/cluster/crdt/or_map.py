@@ -1,8 +1,8 @@
-"""A map whose values are CRDTs. An update of a key wins against its removal, if that has not seen the update.
+"""An observed-remove map whose values are CRDTs. An update of a key wins over a concurrent removal.
 
-All values share the context of the map, so a key leaves nothing behind when it is removed. That is why values must be
-of the types that have dots: sets, multi-value registers and maps. A counter that is removed and counted anew needs
-more than that (Baquero, Almeida and Lerche, "The problem with embedded CRDT counters and a solution", PaPoC 2016).
+All values share the map's causal context, so a removed key leaves no tombstone. The values must therefore be of a type
+that uses dots: sets, multi-value registers or maps. A counter that is removed and then incremented again needs more
+than this (Baquero, Almeida and Lerche, "The problem with embedded CRDT counters and a solution", PaPoC 2016).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ P = ParamSpec("P")
 
 
 class ORMap(Causal, Generic[C]):
-    """Keys with values that are all of one kind. A key is there while its value has something in it.
+    """A map whose values are CRDTs of one kind. A key is present while its value is not empty.
 
     >>> from mrcore.cluster import ORMap, ORSet, Replica
     >>> holders, me = ORMap(ORSet()), Replica(1, "driver")
@@ -31,8 +31,8 @@ class ORMap(Causal, Generic[C]):
     {'part-7': frozenset({'worker-3'})}
 
     Args:
-        values: an empty value; it stays as it is.
-        context: that of the map in which this is a value.
+        values: an empty value that serves as the prototype; it is not modified.
+        context: the causal context of the enclosing map, if this map is a value in another.
     """
 
     __slots__ = ("_kind", "_values", "depth", "kind")
@@ -48,19 +48,19 @@ class ORMap(Causal, Generic[C]):
         """Changes the value of a key; returns the delta.
 
         Args:
-            key: if it is not there, its value is empty before the change.
+            key: the key to update. A missing key starts with an empty value.
             change: a method of the value's class that returns a delta, such as ``ORSet.add``.
-            args: what that takes.
-            kwargs: the same.
+            args: the positional arguments of ``change``.
+            kwargs: the keyword arguments of ``change``.
 
         Raises:
             ValueError: the map cannot hold the key or the value, or the replica needs a new incarnation.
         """
         value = self._values[key] if check_value(key) in self._values else self._kind._empty(self.context)
-        change_there = change(value, *args, **kwargs)  # it is in the value and in the context now, but not in _live
+        value_delta = change(value, *args, **kwargs)  # updates the value and the shared context, but not self._live
         delta = self._empty()
-        delta.context.join(change_there.context)
-        for dot, path in change_there._live.items():
+        delta.context.join(value_delta.context)
+        for dot, path in value_delta._live.items():
             delta._put(dot, (key, *path))
         for dot in delta.context.among(self._live):
             del self._live[dot]
@@ -72,7 +72,7 @@ class ORMap(Causal, Generic[C]):
         return delta
 
     def remove(self, key: Value) -> Self:
-        """Takes a key out of the map, as far as this replica has seen its value; returns the delta."""
+        """Removes a key and returns the delta. Updates that this replica has not seen survive the removal."""
         return self._change(self._values[key]._live if key in self._values else ())
 
     def value(self) -> dict[Value, Any]:

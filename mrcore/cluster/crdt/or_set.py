@@ -1,7 +1,7 @@
-"""A set in which an add wins against a removal that has not seen it (observed-remove set, without tombstones).
+"""An observed-remove set without tombstones, in which an add wins over a concurrent removal.
 
-An add replaces the dots of the element that its replica has seen, so an element has more than one only while replicas
-have added it concurrently. A removal takes the dots that its replica has seen, and makes none.
+An add replaces the element's dots that its replica has seen, so an element has several dots only after concurrent adds.
+A removal deletes the dots that its replica has seen, and creates no new dot.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from mrcore.cluster.crdt.lattice import Replica, Value, check_value
 
 
 class ORSet(Causal):
-    """A set of values.
+    """A replicated set in which an add wins over a concurrent removal.
 
     Args:
-        context: that of the map in which this is a value.
+        context: the causal context of the enclosing map, if this set is a value in a map.
     """
 
     __slots__ = ("_dots",)
@@ -25,18 +25,18 @@ class ORSet(Causal):
 
     def __init__(self, context: DotContext | None = None) -> None:
         super().__init__(context)
-        self._dots: dict[Value, dict[Dot, None]] = {}  # of each element, as the keys
+        self._dots: dict[Value, dict[Dot, None]] = {}  # the ordered set of each element's dots
 
     def add(self, replica: Replica, element: Value) -> Self:
-        """Puts an element into the set; returns the delta.
+        """Adds an element to the set and returns the delta.
 
         Raises:
-            ValueError: the set cannot hold it, or the replica needs a new incarnation.
+            ValueError: the element is not a supported value, or the replica needs a new incarnation.
         """
         return self._change(self._dots.get(check_value(element), {}), replica, (element,))
 
     def remove(self, element: Value) -> Self:
-        """Takes an element out of the set, as far as this replica has seen it; returns the delta."""
+        """Removes an element and returns the delta. Adds that this replica has not seen survive the removal."""
         return self._change(self._dots.get(element, {}))
 
     def value(self) -> frozenset[Value]:

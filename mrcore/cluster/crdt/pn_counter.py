@@ -1,4 +1,4 @@
-"""A counter that goes up and down: two that only grow, and the value is the difference."""
+"""A counter that goes up and down, stored as the difference of two grow-only counters."""
 
 from __future__ import annotations
 
@@ -25,10 +25,10 @@ class PNCounter(Lattice):
         self._downs = GCounter()
 
     def add(self, replica: Replica, amount: int = 1) -> Self:
-        """Counts, downwards if the amount is below 0; returns the delta.
+        """Adds ``amount``, which may be negative, and returns the delta.
 
         Raises:
-            ValueError: the amount is far too large, or the replica was pruned.
+            ValueError: the count would overflow, or the replica was pruned.
         """
         delta = type(self)()
         if amount < 0:
@@ -38,11 +38,11 @@ class PNCounter(Lattice):
         return delta
 
     def join(self, other: Self, /) -> bool:
-        """Takes over what ``other`` has counted, except from replicas that were pruned here."""
+        """Merges the counts of ``other``, ignoring replicas that were pruned here."""
         return self._ups.join(other._ups) and self._downs.join(other._downs)
 
     def value(self) -> int:
-        """Returns the difference."""
+        """Returns the sum of the increments minus the sum of the decrements."""
         return self._ups.value() - self._downs.value()
 
     def prune(self, incarnation: int) -> None:

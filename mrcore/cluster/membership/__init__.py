@@ -1,7 +1,7 @@
-"""Who is in the cluster and who lives, as all members tell each other.
+"""Cluster membership and failure detection by gossip (SWIM).
 
-Read in this order: ``member`` (what is known of one, and which of two records wins), ``messages`` (what goes over the
-network), ``news`` (what others have to be told), ``membership`` (what is done about messages and time), ``config``.
+Read in this order: ``member`` (a member's record, and which of two records wins), ``messages`` (the wire format),
+``news`` (the gossip queue), ``table`` (all records), ``membership`` (the state machine), ``config``.
 ``docs/library/membership.md`` has an example and the limits.
 
 The protocol differs from SWIM in four ways. The second and third are from Lifeguard (Dadgar, Phillips and Currey,

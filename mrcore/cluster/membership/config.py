@@ -1,4 +1,4 @@
-"""Settings of the membership. Times are in nanoseconds; the defaults are for up to 1,000 machines in one room."""
+"""Membership settings. Times are in nanoseconds; the defaults suit up to 1,000 machines on a local network."""
 
 from __future__ import annotations
 
@@ -8,30 +8,36 @@ _MS = 1_000_000
 
 
 class MembershipConfig(msgspec.Struct, frozen=True):
-    """Settings; all members of a cluster should have the same."""
+    """The settings of the membership protocol, which should be equal on all members of a cluster."""
 
     period_ns: int = 600 * _MS
-    """Time from one ping to the next one."""
+    """The interval between pings."""
     answer_ns: int = 150 * _MS
-    """After this time without an answer a ping counts as lost."""
+    """The timeout after which an unanswered ping counts as lost."""
     relays: tuple[int, ...] = (0, 1, 6)
-    """So often a member is pinged before it is suspected, each time also by so many others. Most pings that fail were
-    just lost, so the second try is cheap."""
+    """For each ping attempt before a member is suspected, the number of other members that also ping it indirectly.
+
+    Most failed pings are just lost packets, so the second attempt is kept cheap.
+    """
     deaf_tries: int = 12
-    """A try does not count if nobody at all was heard since; but after so many the member is suspected anyway, because
-    there may be no other one left."""
+    """The maximum number of ping attempts, including those that do not count because no message at all arrived.
+
+    The member is then suspected anyway, because there may be no other member left.
+    """
     suspicion_ns: int = 850 * _MS
-    """So long a suspect may object. Then it is asked a last time, and is dead ``answer_ns`` later."""
+    """How long a suspect has to refute. It is then asked once more, and declared dead ``answer_ns`` later."""
     hearsay_ns: int = 1_200 * _MS
-    """The same for members that only heard of the suspicion. They need not decide, and ask nothing, unless they have
-    missed what came of it."""
+    """The suspicion timeout on members that only learned of the suspicion through gossip.
+
+    They need to ask the suspect and decide only if they miss the outcome.
+    """
     burst: int = 3
-    """News go to so many members at once. The rest of the way they go with pings."""
+    """The number of members that an update is sent to immediately. After that it is piggybacked on pings."""
     burst_ns: int = 500 * _MS
-    """Time between two such bursts, in the long run."""
+    """The minimum average interval between bursts of updates."""
     pull_ns: int = 4_000 * _MS
     """How often a member asks another one for a page of its table."""
     forget_ns: int = 3_600_000 * _MS
-    """Who has been dead for so long is forgotten."""
+    """How long a dead member stays in the table."""
     members_max: int = 4_096
-    """Others are not taken note of, so that a peer cannot fill the memory with names."""
+    """The maximum size of the table. Further members are ignored, so that a peer cannot exhaust memory with names."""

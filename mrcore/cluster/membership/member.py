@@ -1,11 +1,11 @@
-"""What is known of a member, and which of two records of it wins.
+"""The record of a member, and the rule for which of two records wins.
 
-Records of one member have a total order: the later incarnation is larger; in the same one, dead is larger than suspect,
-and suspect larger than alive. The larger record wins. So whoever has got the same records, in any order and any of them
-twice, knows the same: the table of all members is a lattice, and taking the larger one is its join.
+The records of one member are totally ordered: by incarnation, then by status (alive < suspect < dead). The larger
+record wins. So members that receive the same records, in any order and with duplicates, have the same table: the table
+is a lattice whose join is the maximum.
 
-Only a member itself begins a new incarnation, to object when others say that it is suspect or dead (Das, Gupta and
-Motivala, "SWIM", DSN 2002, section 4.2).
+Only a member itself starts a new incarnation, to refute a claim that it is suspect or dead (Das, Gupta and Motivala,
+"SWIM", DSN 2002, section 4.2).
 """
 
 from __future__ import annotations
@@ -25,22 +25,22 @@ Incarnation = Annotated[int, msgspec.Meta(ge=0, le=INCARNATION_MAX)]
 
 
 class MemberStatus(enum.IntEnum):
-    """What is believed of a member, in the order in which one record replaces another."""
+    """The presumed state of a member. Within one incarnation, a larger status overrides a smaller one."""
 
     ALIVE = 0
-    SUSPECT = 1  # it did not answer, and may object
-    DEAD = 2  # it did not object, or it has left
+    SUSPECT = 1  # did not reply, and may still refute the suspicion
+    DEAD = 2  # did not refute the suspicion, or has left
 
 
 class Member(msgspec.Struct, frozen=True, order=True, array_like=True, gc=False):
-    """A record of a member. Of two with the same name, the larger one is to be believed.
+    """A record of a member. Of two records with the same name, the larger wins.
 
     Attributes:
-        name: of the member; printable ASCII without spaces.
-        incarnation: grows when the member is started again, and when it objects.
-        status: what is believed.
-        address: where it can be reached, in the transport's own form. Empty: nobody can dial it, and the coordinator
-            says whether it lives.
+        name: the member's name, in printable ASCII without spaces.
+        incarnation: increases when the member restarts or refutes a suspicion.
+        status: whether the member is presumed alive, suspect or dead.
+        address: the member's address in the transport's own format. If it is empty, the member accepts no connections,
+            and the coordinator reports whether it is alive.
     """
 
     name: Name
@@ -54,5 +54,5 @@ class Member(msgspec.Struct, frozen=True, order=True, array_like=True, gc=False)
 
     @property
     def size_max(self) -> int:
-        """Bytes that it takes in a message, at most."""
+        """An upper bound on the record's encoded size in bytes."""
         return len(self.name) + len(self.address) + 15

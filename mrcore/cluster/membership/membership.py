@@ -1,16 +1,17 @@
-"""One member's part of the membership: messages and time go in, messages to send and changes come out.
+"""One member's SWIM state machine: it takes messages and time, and returns messages to send and member changes.
 
-It pings others in turn and asks some to ping for it when there is no answer; who answers nobody is suspect, and dead if
-it does not object in time. What changes goes to a few at once and then with pings and their answers. Now and then each
-asks another one for a page of its whole table, which brings what got lost (Das, Gupta and Motivala, "SWIM", DSN 2002).
+A member pings the others in turn, and asks relays to ping a member that does not reply. A member that replies to none
+of them becomes suspect, and is declared dead unless it refutes that in time. An update is sent to a few members
+immediately, and then piggybacked on pings and acks. Each member also periodically pulls a page of another member's
+table, which repairs lost updates (Das, Gupta and Motivala, "SWIM", DSN 2002).
 
-The driver
+The caller must:
 
-1. tells it each message that comes, and drops the connection if that raises an error;
-2. calls :meth:`Membership.pass_time` when :attr:`Membership.due_ns` has come;
-3. sends what the answers say. What gets lost, comes late or comes twice does no harm;
-4. gives it a larger ``incarnation`` in each life if it can, such as the time in milliseconds. It works without, but
-   then others may not notice that it was started again.
+1. pass in each received message, and drop the connection if that raises an error;
+2. call :meth:`Membership.pass_time` at :attr:`Membership.due_ns`;
+3. send the returned messages, which may safely be lost, delayed or duplicated;
+4. if possible, pass a larger ``incarnation`` after each restart, such as the time in milliseconds. Otherwise the
+   protocol still works, but other members may not notice the restart.
 """
 
 from __future__ import annotations
@@ -37,18 +38,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
 NEWS_BYTES_MAX = 256
-"""In a ping, an answer or a burst. Ten messages a second then have less than 4 KiB."""
+"""The limit on the updates in one ping, reply or burst. It keeps ten messages per second under 4 KiB."""
 JUMP_MAX = 1 << 42
-"""An incarnation is no more than this above the last one, which is the time since 1970 in milliseconds, and 139 years.
-Otherwise one wrong record could take the last incarnation that there is, and its member could never object."""
+"""The largest accepted increase of an incarnation: 139 years in milliseconds, enough for the time since 1970.
+
+Without a limit, one bad record could claim the largest possible incarnation, which its member could never refute.
+"""
 OBJECTION_MAX = JUMP_MAX << 10
 OWN_JUMP_MAX = JUMP_MAX << 11
-"""A member objects to more than others believe, and is believed more about itself: so its objection always counts."""
+"""The largest accepted increase in a member's record of itself.
+
+A member refutes larger increases (``OBJECTION_MAX``) than others accept from gossip, and this limit is larger still, so
+a refutation is always accepted.
+"""
 NEVER_NS = (1 << 63) - 1
 PASSES = 2
-"""A new member reads whole tables of others until it has learnt nothing from so many."""
+"""A new member pulls whole tables from other members until this many in a row contain nothing new."""
 LOST_SHARE = 8
-"""One in so many pulls goes to a seed or to a member that is thought dead."""
+"""One pull in this many goes to a seed or to a member that is presumed dead."""
 
 
 class SendMessage(NamedTuple):
@@ -59,7 +66,7 @@ class SendMessage(NamedTuple):
 
 
 class ReportMember(NamedTuple):
-    """Tells whoever wants to know that the record of a member has changed."""
+    """Notifies the caller that a member's record has changed."""
 
     member: Member
 
@@ -68,7 +75,7 @@ Action = SendMessage | ReportMember
 
 
 class _Probe:
-    """A member that has to answer."""
+    """A ping that awaits an ack, with its retry state."""
 
     __slots__ = ("due_ns", "failed", "left", "name", "number")
 
@@ -76,34 +83,34 @@ class _Probe:
         self.name = name
         self.number = number
         self.due_ns = due_ns
-        # tries that count, and how many more there may be in all
+        # The failed attempts that count toward a suspicion, and the total number of attempts left.
         self.failed = 0
         self.left = left
 
 
 class Membership:
-    """What one member knows of all, and does for it.
+    """One member's view of the cluster, kept up to date by the SWIM gossip protocol.
 
-    Cost: about 10 us a message, and a record of each member.
+    Cost: about 10 us per message, and one record per member.
 
     Args:
-        name: of this member. No other one may have it.
-        address: where others reach it.
-        rng: chooses whom to ping.
-        now_ns: the time of a clock that is never set, such as ``time.monotonic_ns``; as in all calls.
-        seeds: addresses of members to begin with. They may be wrong, and may be this member's own.
-        known: a table to begin with, such as the coordinator's. Without one, the member asks for it page by page.
-        incarnation: larger than in all earlier lives, such as the time in milliseconds; 0 if nothing is known.
-        config: settings.
+        name: this member's name, which must be unique.
+        address: the address at which other members reach this member.
+        rng: chooses the members to ping.
+        now_ns: the time of a monotonic clock, such as ``time.monotonic_ns``. All calls must use the same clock.
+        seeds: the addresses of initial contacts. They may be wrong, and may include this member's own.
+        known: an initial table, such as the coordinator's. Without it, the member pulls the table page by page.
+        incarnation: a number larger than in all earlier runs, such as the time in milliseconds; 0 if unknown.
+        config: the protocol settings.
 
     Attributes:
-        name: as given.
+        name: this member's name.
         due_ns: when to call :meth:`pass_time` next.
-        members: the table, by name, with this member; to be read only.
+        members: a read-only table of all members by name, including this member.
 
     Raises:
-        ProtocolError: name or address are too long, or not printable ASCII.
-        ValueError: the incarnation is so large that others would not believe it.
+        ProtocolError: the name or address is too long, or is not printable ASCII.
+        ValueError: the incarnation is so large that other members would reject it.
     """
 
     def __init__(
@@ -121,6 +128,7 @@ class Membership:
         if incarnation > JUMP_MAX:
             raise ValueError(f"incarnation {incarnation:,} is too large: use the time in milliseconds")
         me = Member(name, incarnation, MemberStatus.ALIVE, address)
+        # The round trip validates the name and the address.
         decode(encode(Message(Kind.NEWS, me, None)))
         self._config = config
         self._rng = rng
@@ -129,21 +137,21 @@ class Membership:
         self._seeds = [seed for seed in seeds if seed != address]
         self._table = Table(name, config)
         self.members: Mapping[str, Member] = self._table.members
-        self._spoken_for: set[str] = {name}  # who objects through this member
+        self._spoken_for: set[str] = {name}  # the members on whose behalf this member refutes suspicions
         self._news = News()
         self._is_fresh = False
         self._actions: list[Action] = []
         self._probe: _Probe | None = None
         self._pings = 0
         self._number = rng.randrange(NUMBER_MAX)
-        # the number of what was asked for, and the name where it begins
+        # The ID of the pending pull request, and the name after which its page starts.
         self._pull = -1
         self._cursor = ""
         self._passes_left = PASSES
         self._has_changed = False
         self._has_left = False
-        self._is_heard = False  # whether anything has come since the last try of a ping
-        self._ping_ns = now_ns + rng.randrange(config.period_ns)  # all may have been started at once
+        self._is_heard = False  # whether any message has arrived since the last ping attempt
+        self._ping_ns = now_ns + rng.randrange(config.period_ns)  # jitter, in case all members started together
         self._pull_ns = now_ns
         self._burst_ns = now_ns - config.burst_ns
         self._put(me)
@@ -155,13 +163,13 @@ class Membership:
         self._actions.clear()
         self.due_ns = now_ns
 
-    # What happens
+    # Events
 
     def receive(self, payload: bytes, now_ns: int) -> list[Action]:
-        """Returns what is to be done about a message.
+        """Handles a received message and returns the actions to perform.
 
         Raises:
-            ProtocolError: it is no message. Nothing has changed.
+            ProtocolError: the payload is not a valid message. The state is unchanged.
         """
         message = decode(payload)
         if self._has_left or (message.target is not None and message.target.name != self.name):
@@ -172,7 +180,7 @@ class Membership:
         if message.target is not None:
             self._learn(message.target)
         for member in message.members:
-            # A page may have the dead of long ago. Whoever has forgotten them would spread them again, without end.
+            # Skip unknown dead members in a page. Otherwise forgotten records would be gossiped again forever.
             if message.kind is not Kind.PAGE or member.status < MemberStatus.DEAD or member.name in self.members:
                 self._learn(member)
         if message.sender.name != self.name and message.sender.address:
@@ -180,7 +188,7 @@ class Membership:
         return self._answer()
 
     def pass_time(self, now_ns: int) -> list[Action]:
-        """Returns what is to be done because time has passed."""
+        """Handles the timeouts that have expired by ``now_ns`` and returns the actions to perform."""
         if self._has_left:
             return []
         self._now_ns = now_ns
@@ -198,31 +206,32 @@ class Membership:
         return self._answer()
 
     def greet(self, address: str, now_ns: int) -> list[Action]:
-        """Tells whoever is at an address of this member, as a seed does that knows who comes."""
+        """Announces this member to the node at an address, as a seed does when it knows of a joining node."""
         self._now_ns = now_ns
         self._send_to(address, Kind.NEWS, None, 0, "")
         return self._answer()
 
     def move(self, address: str, now_ns: int) -> list[Action]:
-        """Says that this member has another address from now on."""
+        """Announces a new address for this member."""
         self._now_ns = now_ns
         me = self.members[self.name]
         self._put(Member(self.name, me.incarnation + 1, MemberStatus.ALIVE, address))
         return self._answer()
 
     def vouch(self, name: str, now_ns: int) -> list[Action]:
-        """Says that a member is there which nobody can dial. Others believe it, and do not ping that member.
+        """Announces that a member without a reachable address is alive. Other members accept this and do not ping it.
 
-        For the coordinator, each time that such a worker registers. It speaks for the name until :meth:`renounce`.
+        The coordinator calls this whenever such a worker registers. This member then refutes suspicions on the worker's
+        behalf until :meth:`renounce`.
         """
         self._now_ns = now_ns
-        known = self.members.get(name)
+        current = self.members.get(name)
         self._spoken_for.add(name)
-        self._put(Member(name, known.incarnation + 1 if known else 0, MemberStatus.ALIVE, ""))
+        self._put(Member(name, current.incarnation + 1 if current else 0, MemberStatus.ALIVE, ""))
         return self._answer()
 
     def renounce(self, name: str, now_ns: int) -> list[Action]:
-        """Says that a member for which this one vouched has gone."""
+        """Announces that a member for which this member vouched is gone."""
         self._now_ns = now_ns
         if name != self.name and name in self._spoken_for:
             self._spoken_for.remove(name)
@@ -230,7 +239,7 @@ class Membership:
         return self._answer()
 
     def leave(self, now_ns: int) -> list[Action]:
-        """Says good-bye, so that nobody has to find out. This member does nothing from now on."""
+        """Announces that this member is leaving, so that others need not detect it. The member is then inactive."""
         self._now_ns = now_ns
         self._put(self.members[self.name].but(MemberStatus.DEAD))
         self._burst_ns = self._now_ns
@@ -242,22 +251,26 @@ class Membership:
     # The table
 
     def _learn(self, record: Member, jump_max: int = JUMP_MAX) -> None:
-        """Takes over a record if it is larger than the known one."""
-        known = self.members.get(record.name)
-        if known is None:
+        """Stores a received record if it overrides the current one and its incarnation is plausible.
+
+        A record about this member, or a suspicion or death of a member that it vouches for, is refuted instead.
+        """
+        current = self.members.get(record.name)
+        if current is None:
             if len(self.members) < self._config.members_max and record.incarnation <= jump_max:
                 self._put(record)
             return
         is_mine = record.name == self.name
-        jump = record.incarnation - known.incarnation
-        if record <= known or jump > (OBJECTION_MAX if is_mine else jump_max):
+        jump = record.incarnation - current.incarnation
+        if record <= current or jump > (OBJECTION_MAX if is_mine else jump_max):
             return
         if is_mine or (record.name in self._spoken_for and record.status is not MemberStatus.ALIVE):
-            # It is wrong, or of an earlier life: only a new incarnation beats it.
-            record = Member(known.name, record.incarnation + 1, MemberStatus.ALIVE, known.address)
+            # The record is wrong or from an earlier run, and only a new incarnation overrides it.
+            record = Member(current.name, record.incarnation + 1, MemberStatus.ALIVE, current.address)
         self._put(record)
 
     def _put(self, record: Member) -> None:
+        """Stores a record, queues it for gossip, and reports it to the caller."""
         self._table.put(record, self._now_ns)
         self._news.add(record.name)
         self._is_fresh = True
@@ -267,10 +280,10 @@ class Membership:
     # Pings
 
     def _ping_next(self) -> None:
-        """Pings the neighbour and, every other time, any member.
+        """Pings the neighbour and a random member in alternating periods.
 
-        SWIM only does the latter. A dead member is then pinged after a period on the average, but sometimes after five.
-        With neighbours, somebody looks after each member in every second period.
+        SWIM only pings random members, so a dead member is pinged after one period on average, but sometimes only after
+        five. With neighbours, every member is pinged at least every second period.
         """
         self._ping_ns = self._now_ns + self._config.period_ns
         self._pings += 1
@@ -282,13 +295,14 @@ class Membership:
             self._send(Kind.PING, member, self._number)
 
     def _try_again(self, probe: _Probe) -> None:
-        """Pings a member again that has not answered, also through others; or suspects it."""
+        """Retries an unanswered ping, directly and through relays, or suspects the member if no attempts are left."""
         config = self._config
         member = self.members.get(probe.name)
-        # Whoever hears nobody is cut off, or the network is down. The first try has asked nobody else, so it counts.
+        # If no message arrived at all, this member is cut off or the network is down, so the attempt does not count.
+        # The first attempt involved no relay, so it always counts.
         probe.failed += self._is_heard or not probe.failed
         probe.left -= 1
-        if member is None or member.status is not MemberStatus.ALIVE or not member.address:  # others know more
+        if member is None or member.status is not MemberStatus.ALIVE or not member.address:  # changed by gossip
             self._probe = None
         elif probe.failed < len(config.relays) and probe.left:
             self._is_heard = False
@@ -300,10 +314,10 @@ class Membership:
             self._probe = None
             self._learn(member.but(MemberStatus.SUSPECT))
             self._table.suspects[probe.name] = self._now_ns + config.suspicion_ns
-            self._send(Kind.NEWS, self.members[probe.name])  # so that it can object soon
+            self._send(Kind.NEWS, self.members[probe.name])  # so that the suspect can refute quickly
 
     def _decide(self, name: str) -> None:
-        """Asks a suspect a last time; or says that it is dead."""
+        """Gives a suspect a last chance to refute, or declares it dead if it has already had that chance."""
         suspect = self.members[name]
         if name in self._table.asked:
             self._learn(suspect.but(MemberStatus.DEAD))
@@ -313,21 +327,21 @@ class Membership:
         if suspect.address:
             self._send(Kind.NEWS, suspect)
 
-    # Answers
+    # Replies
 
     def _reply(self, message: Message) -> None:
-        """Does what a message asks for."""
+        """Acts on a message according to its kind: replies, relays it, or completes a pending ping or pull."""
         kind = message.kind
         sender = message.sender
         number = message.number
         subject = message.subject
         if kind is Kind.NEWS:
             if message.target is not None and message.target < self.members[self.name]:
-                self._send(Kind.NEWS, sender)  # whoever suspects this member is the first to hear that it objects
+                self._send(Kind.NEWS, sender)  # the suspecting member gets the refutation first
         elif kind is Kind.PING:
             self._send(Kind.ACK, sender, number, subject)
         elif kind is Kind.ASK:
-            self._send(Kind.NEWS, sender)  # so that it knows that it is heard
+            self._send(Kind.NEWS, sender)  # shows the sender that its own network works
             self._send_on(Kind.PING, subject, number, sender.name)
         elif kind is Kind.ACK and subject:
             self._send_on(Kind.ACK, subject, number)
@@ -343,12 +357,12 @@ class Membership:
             self._cursor = subject
             if subject and self._passes_left:
                 self._ask_for_page(sender, sender.address)
-            elif self._passes_left:  # that was a whole table, but maybe of one that has just come, too
+            elif self._passes_left:  # the table is complete, but its sender may also have just joined
                 self._passes_left = PASSES if self._has_changed else self._passes_left - 1
                 self._has_changed = False
 
     def _send_on(self, kind: Kind, name: str, number: int, subject: str = "") -> None:
-        """Sends something for another member; only to members, so that nobody is made to send to strangers."""
+        """Relays a message, but only to a known member, so that a peer cannot direct traffic to arbitrary addresses."""
         member = self.members.get(name)
         if member is not None and member.address and name != self.name:
             self._send(kind, member, number, subject)
@@ -356,54 +370,55 @@ class Membership:
     # Pages
 
     def _pull_next(self) -> None:
-        """Asks any member for the next page, and sometimes a seed or one that is thought dead.
+        """Requests the next table page from a random member, or occasionally from a seed or a member presumed dead.
 
-        Otherwise two halves of a cluster that could not reach each other for a while would each stay alone.
+        Without the latter, the two sides of a healed network partition would never find each other again.
         """
         self._pull_ns = self._now_ns + (self._config.answer_ns if self._passes_left else self._config.pull_ns)
-        asked = self._table.any(self._rng)
-        if not asked or not self._rng.randrange(LOST_SHARE):
-            lost = [self.members[name] for name in self._table.dead if self.members[name].address]
-            number = self._rng.randrange(len(lost) + len(self._seeds) or 1)
-            if number >= len(lost):
-                for seed in self._seeds[number - len(lost) :][:1]:
+        targets = self._table.any(self._rng)
+        if not targets or not self._rng.randrange(LOST_SHARE):
+            dead_members = [self.members[name] for name in self._table.dead if self.members[name].address]
+            index = self._rng.randrange(len(dead_members) + len(self._seeds) or 1)
+            if index >= len(dead_members):
+                for seed in self._seeds[index - len(dead_members) :][:1]:
                     self._ask_for_page(None, seed)
                 return
-            asked = [lost[number]]
-        self._ask_for_page(asked[0], asked[0].address)
+            targets = [dead_members[index]]
+        self._ask_for_page(targets[0], targets[0].address)
 
     def _ask_for_page(self, member: Member | None, address: str) -> None:
         self._pull = (self._number + 1) & NUMBER_MAX
         self._number = self._pull
         self._send_to(address, Kind.PULL, member, self._pull, self._cursor)
 
-    # Every event
+    # Sending
 
     def _record(self, member: Member) -> Member:
-        """Returns what is known of a member, whatever it says of itself."""
+        """Returns the table's record of a member, or the given record if the member is unknown."""
         return self.members.get(member.name, member)
 
     def _send(
         self, kind: Kind, member: Member, number: int = 0, subject: str = "", page: tuple[Member, ...] = ()
     ) -> None:
-        """Sends a message to where a member says it is, with what is known of it."""
+        """Sends a message to ``member.address``, including the table's record of that member."""
         self._send_to(member.address, kind, self._record(member), number, subject, page)
 
     def _send_to(
         self, address: str, kind: Kind, member: Member | None, number: int, subject: str, page: tuple[Member, ...] = ()
     ) -> None:
-        told = page or self._news.take(self.members, NEWS_BYTES_MAX, 2 * len(self.members).bit_length())
-        message = Message(kind, self.members[self.name], member, number, subject, told)
+        """Queues a message that carries a table page or, without a page, piggybacked updates."""
+        records = page or self._news.take(self.members, NEWS_BYTES_MAX, 2 * len(self.members).bit_length())
+        message = Message(kind, self.members[self.name], member, number, subject, records)
         self._actions.append(SendMessage(address, encode(message)))
 
     def _answer(self) -> list[Action]:
-        """Sends fresh news to a few, unless that was done just now, and returns all actions."""
+        """Gossips new updates if the rate limit allows, recomputes ``due_ns``, and returns the queued actions."""
         config = self._config
         now_ns = self._now_ns
         if self._is_fresh and now_ns >= self._burst_ns:
             self._is_fresh = False
             self._burst_ns = max(self._burst_ns, now_ns - config.burst_ns) + config.burst_ns  # two in a row are allowed
-            # The neighbour is one of them: of those whom chance leaves out, it reaches nearly all.
+            # Always include the neighbour, which reaches nearly all members that the random choice misses.
             if neighbour := self._table.neighbour():
                 for member in (neighbour, *self._table.any(self._rng, config.burst - 1, neighbour.name)):
                     self._send(Kind.NEWS, member)

@@ -1,8 +1,7 @@
-"""What members send each other: one kind of message in MessagePack, never longer than a datagram that is not cut.
+"""The membership wire format: a single MessagePack message type that fits in an unfragmented datagram.
 
-Each begins with its sender's record of itself, and with what the sender knows of the one that it is for. So whoever is
-spoken to learns at once that it is thought dead, and whoever now has the address of another member does not answer for
-it.
+Each message starts with the sender's records of itself and of the receiver. So a receiver learns immediately that it is
+presumed dead, and a node that has inherited another member's address does not reply in its place.
 """
 
 from __future__ import annotations
@@ -16,33 +15,33 @@ from mrcore.cluster.membership.member import NAME_MAX, Member
 from mrcore.errors import ProtocolError
 
 MESSAGE_BYTES_MAX = 1_200
-"""With all headers it is shorter than 1,280 bytes, which every network with IPv6 carries whole."""
+"""With all headers, a message stays under 1,280 bytes, which every IPv6 network carries unfragmented."""
 NUMBER_MAX = (1 << 32) - 1
 FIXED_BYTES_MAX = 16 + NAME_MAX
-"""Of a message without any records."""
+"""The maximum size of a message without any member records."""
 
 
 class Kind(enum.IntEnum):
-    """What a message is; and its ``subject``."""
+    """The type of a message, which also determines the meaning of its ``subject``."""
 
-    PING = 0  # answer with an ACK; for whom a relay asks, or nobody
-    ACK = 1  # as in the ping; the relay sends it on, and then it is nobody
-    ASK = 2  # ping for me; whom
-    PULL = 3  # send me a page of your table; the name after which it begins
-    PAGE = 4  # here it is; the name after which the next one begins, or nobody
-    NEWS = 5  # nobody
+    PING = 0  # requests an ACK; subject: the member on whose behalf a relay pings, or empty
+    ACK = 1  # subject: copied from the ping; a relay clears it when it forwards the ACK
+    ASK = 2  # requests an indirect ping; subject: the member to ping
+    PULL = 3  # requests a table page; subject: the name after which the page starts
+    PAGE = 4  # a table page; subject: the name after which the next page starts, or empty at the end
+    NEWS = 5  # carries only updates; the subject is empty
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A message.
+    """A message of the membership protocol.
 
     Attributes:
-        kind: what it is.
-        sender: what the sender says of itself.
-        target: what the sender knows of the one that it is for; None if only an address is known.
-        number: of the ping or pull to which it belongs.
-        subject: a name, as ``kind`` says.
-        members: news, or a page of the table.
+        kind: the message type.
+        sender: the sender's record of itself.
+        target: the sender's record of the receiver, or None if it knows only the address.
+        number: the ID of the ping or pull that the message belongs to.
+        subject: a member name, whose meaning depends on ``kind``.
+        members: piggybacked updates, or a page of the table.
     """
 
     kind: Kind
@@ -61,7 +60,7 @@ def decode(payload: bytes) -> Message:
     """Returns the message that a peer sent.
 
     Raises:
-        ProtocolError: it is too long, or no message.
+        ProtocolError: the payload is too long or is not a valid message.
     """
     if len(payload) > MESSAGE_BYTES_MAX:
         raise ProtocolError(f"a membership message has {len(payload):,} bytes: the limit is {MESSAGE_BYTES_MAX:,}")

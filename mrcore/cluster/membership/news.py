@@ -1,4 +1,4 @@
-"""What others have to be told: changes that a member has heard of and not yet told often enough."""
+"""The gossip queue: membership updates that have not yet been sent often enough."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class News:
-    """Names of members whose records changed, each with how often it was told since."""
+    """The names of members whose records changed, each with the number of times that the change was sent."""
 
     __slots__ = ("_told",)
 
@@ -18,33 +18,33 @@ class News:
         self._told: dict[str, int] = {}
 
     def add(self, name: str) -> None:
-        """Takes note of a change. What was to be told of this member before is out of date."""
+        """Queues a member's changed record for gossip, replacing any earlier update of that member."""
         self._told[name] = 0
 
     def drop(self, name: str) -> None:
-        """Forgets what was to be told of a member."""
+        """Removes a member's update from the queue."""
         self._told.pop(name, None)
 
     def take(self, members: Mapping[str, Member], room_bytes: int, times: int) -> tuple[Member, ...]:
-        """Returns records for one message, and counts them as told.
+        """Returns the records to piggyback on one message, and counts them as sent.
 
-        Those that were told least come first (SWIM, section 4.1), so that new ones do not wait behind old ones.
+        The least-sent records come first (SWIM, section 4.1), so that old updates do not delay new ones.
 
         Args:
-            members: the table.
-            room_bytes: how many bytes the records may take.
-            times: how often a change is told in all.
+            members: the member table.
+            room_bytes: the space available for the records.
+            times: the number of times that an update is sent before it leaves the queue.
         """
-        told = self._told
-        if not told:
+        send_counts = self._told
+        if not send_counts:
             return ()
-        chosen = []
-        for name in sorted(told, key=told.__getitem__):
+        records = []
+        for name in sorted(send_counts, key=send_counts.__getitem__):
             room_bytes -= members[name].size_max
             if room_bytes < 0:
                 break
-            chosen.append(members[name])
-            told[name] += 1
-            if told[name] >= times:
-                del told[name]
-        return tuple(chosen)
+            records.append(members[name])
+            send_counts[name] += 1
+            if send_counts[name] >= times:
+                del send_counts[name]
+        return tuple(records)

@@ -1,4 +1,4 @@
-"""The table of all members, with what is looked up in it: whom to ping, who is suspect, and who is dead since when."""
+"""The member table, with indexes of the members that can be pinged, are suspect, or are dead."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
 
 
 class Table:
-    """What one member knows of all.
+    """One member's records of all members.
 
     Attributes:
         members: the records, by name.
-        suspects: names, and when their time is over.
-        asked: those that were asked a last time.
-        dead: names, and when they are forgotten; in this order.
+        suspects: the time at which each suspicion expires, by name.
+        asked: the suspects that were given a last chance to refute.
+        dead: the time at which each dead member is removed, by name, earliest first.
     """
 
     __slots__ = ("_config", "_me", "_names", "_ring", "asked", "dead", "members", "suspects")
@@ -34,7 +34,7 @@ class Table:
         self.asked: set[str] = set()
         self.dead: dict[str, int] = {}
         self._names: list[str] = []  # sorted
-        self._ring: list[tuple[int, str]] = []  # others that can be pinged, sorted
+        self._ring: list[tuple[int, str]] = []  # the other members that can be pinged, sorted
 
     def put(self, record: Member, now_ns: int) -> None:
         """Replaces the record of a member."""
@@ -54,14 +54,14 @@ class Table:
             self._place(name, is_there=status is not MemberStatus.DEAD and record.address != "")
 
     def forget(self, now_ns: int) -> list[str]:
-        """Removes who has been dead for long, so that the table does not grow for ever; returns their names."""
+        """Removes long-dead members, which bounds the table's size, and returns their names."""
         names = [name for name, due_ns in self.dead.items() if now_ns >= due_ns]
         for name in names:
             del self.dead[name], self.members[name], self._names[bisect_right(self._names, name) - 1]
         return names
 
     def page(self, after: str, room_bytes: int) -> tuple[tuple[Member, ...], str]:
-        """Returns the records behind a name that have room in a message, and where to go on; empty: that was all."""
+        """Returns the records after a name that fit in ``room_bytes``, and the next cursor (empty at the end)."""
         page = []
         start = bisect_right(self._names, after)
         for name in self._names[start : start + room_bytes // 16]:
@@ -73,28 +73,30 @@ class Table:
         return tuple(page), "" if is_last else page[-1].name
 
     def neighbour(self) -> Member | None:
-        """Returns the member that this one looks after: the next one that lives, in an order that is the same for all.
+        """Returns the member that this member monitors: the next live one in an order shared by all members.
 
-        It is not that of the names, because the machines of a rack often have similar ones and fail together.
+        The order is by checksum rather than by name, because machines in a rack often have similar names and fail
+        together.
         """
         ring = self._ring
         return self.members[ring[bisect_right(ring, _position(self._me)) % len(ring)][1]] if ring else None
 
     def any(self, rng: random.Random, count: int = 1, but: str = "") -> list[Member]:
-        """Returns different members that live and can be dialled, so many or all; never this one, nor ``but``."""
-        chosen = rng.sample(self._ring, min(count + 1, len(self._ring))) if count else []
-        return [self.members[name] for _, name in chosen if name != but][:count]
+        """Returns up to ``count`` distinct random members that can be pinged, excluding this one and ``but``."""
+        sample = rng.sample(self._ring, min(count + 1, len(self._ring))) if count else []
+        return [self.members[name] for _, name in sample if name != but][:count]
 
     def _place(self, name: str, is_there: bool) -> None:
-        """Puts a name into the ring, or takes it away."""
-        place = _position(name)
-        index = bisect_right(self._ring, place)
-        was_there = index > 0 and self._ring[index - 1] == place
-        if is_there and not was_there:
-            self._ring.insert(index, place)
-        elif was_there and not is_there:
+        """Adds a member to the ring of members to ping if ``is_there``, and removes it otherwise."""
+        position = _position(name)
+        index = bisect_right(self._ring, position)
+        was_in_ring = index > 0 and self._ring[index - 1] == position
+        if is_there and not was_in_ring:
+            self._ring.insert(index, position)
+        elif was_in_ring and not is_there:
             del self._ring[index - 1]
 
 
 def _position(name: str) -> tuple[int, str]:
+    """Returns a member's sort key in the ping order that all members share."""
     return zlib.crc32(name.encode()), name
