@@ -70,4 +70,6 @@ class VectorClock:
         is_more = any(self[node] > other[node] for node in self)
         if is_less and is_more:
             return Order.CONCURRENT
-        return Order.BEFORE if is_less else Order.AFTER if is_more else Order.EQUAL
+        if is_less:
+            return Order.BEFORE
+        return Order.AFTER if is_more else Order.EQUAL
