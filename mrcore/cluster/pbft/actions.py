@@ -1,4 +1,4 @@
-"""What a replica wants done, in this order."""
+"""The actions that a PBFT replica returns, which the caller performs in order."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ class Action(msgspec.Struct, frozen=True, gc=False):
 
 
 class Write(Action, frozen=True):
-    """Change what is kept for the next start, and call ``written`` with the number when that is durable.
+    """Update the persistent state, and call ``written`` with ``number`` once the update is durable.
 
-    Others may be done meanwhile, but writes in order. A crash may lose the last writes, but none of which ``written``
-    was told, and never a part of one.
+    Other actions may proceed meanwhile, but writes must be applied in order and atomically. A crash may lose the latest
+    writes, but never a write that was reported to ``written``.
     """
 
     number: int
-    keep: tuple[tuple[str, bytes], ...] = ()  # names and values; a value takes the place of an older one
-    drop: tuple[str, ...] = ()  # names that go
+    keep: tuple[tuple[str, bytes], ...] = ()  # the names and values to store, replacing older values
+    drop: tuple[str, ...] = ()  # the names to delete
 
 
 class Send(Action, frozen=True):
@@ -33,7 +33,7 @@ class Send(Action, frozen=True):
 class Execute(Action, frozen=True):
     """Run these requests in their order, and call ``executed`` with a result for each.
 
-    All honest replicas get the same ones with the same time, which never goes back.
+    All honest replicas get the same requests with the same timestamp, which never decreases.
     """
 
     sequence: int
@@ -42,21 +42,21 @@ class Execute(Action, frozen=True):
 
 
 class TakeCheckpoint(Action, frozen=True):
-    """Call ``checkpointed`` with the state as it is now: the same bytes on all honest replicas."""
+    """Call ``checkpointed`` with the current state, which must be the same bytes on all honest replicas."""
 
     sequence: int
 
 
 class Restore(Action, frozen=True):
-    """Go on from this state. What was executed before does not count, and some of it may come again."""
+    """Replace the state machine's state with this one. Requests that were executed before may be executed again."""
 
     sequence: int
     state: bytes
 
 
 class ReportView(Action, frozen=True):
-    """Another replica leads, or is to lead."""
+    """Reports that a view change has started or finished, and which replica is the view's primary."""
 
     view: int
     primary: int
-    is_active: bool  # whether this replica takes part already
+    is_active: bool  # whether this replica already participates in the view

@@ -1,37 +1,38 @@
-"""The time that a replica proposes and accepts: that of its clock, unless the order is ahead of that.
+"""The time by which a replica proposes and accepts batches: its wall clock, unless the log is ahead of that.
 
-The time of the order never goes back. If all clocks were fast and have been set right, no time near them can follow,
-and nothing would be agreed any more. A time that stands is no help, for nothing that waits would ever go on. So a
-replica that finds the order ahead takes a time close to that one, and lets it pass at half the speed until its clock
+The timestamps in the log never decrease. If all clocks were fast and are then corrected, no timestamp near the true
+time can follow, and agreement would stop. Freezing the time would not help, because no timeout would ever expire. So a
+replica that finds the log ahead jumps to a time close to the log's, and advances it at half speed until its wall clock
 has caught up.
 
-It takes the *earliest* time by which it would have accepted the last batch. An honest replica has accepted that batch,
-so this is no later than that one's time: a primary that lies cannot push the time on, step by step.
+It jumps to the *earliest* time at which it would have accepted the last batch. An honest replica accepted that batch,
+so this is no later than that replica's time, and a faulty primary cannot ratchet the time forward.
 """
 
 from __future__ import annotations
 
 
 class BatchClock:
-    """See the module. ``now_ns`` is the time of a clock that is never set.
+    """Follows the wall clock, but runs at half speed from the log's time while the log is ahead.
 
     Args:
-        slack_ns: by how much the time of a batch may differ from that of a replica.
+        slack_ns: the maximum difference between a batch's timestamp and a replica's time.
     """
 
     def __init__(self, slack_ns: int) -> None:
         self._slack_ns = slack_ns
-        self._base_ns: int | None = None  # the slow time when ``now_ns`` was 0; None: the order was never ahead
+        self._base_ns: int | None = None  # the half-speed time at now_ns = 0; None if the log was never ahead
 
     def read(self, now_ns: int, clock_ns: int, order_ns: int) -> int:
-        """Returns the time.
+        """Returns the current time for proposing and validating batches.
 
         Args:
-            clock_ns: what the clock of the machine says.
-            order_ns: the time of the last batch that has run.
+            now_ns: the time of a monotonic clock.
+            clock_ns: the machine's wall-clock time.
+            order_ns: the timestamp of the last executed batch.
         """
         time_ns = clock_ns if self._base_ns is None else max(clock_ns, self._base_ns + now_ns // 2)
-        if (least_ns := order_ns - self._slack_ns) > time_ns:
-            self._base_ns = least_ns - now_ns // 2
-            time_ns = least_ns
+        if (earliest_ns := order_ns - self._slack_ns) > time_ns:
+            self._base_ns = earliest_ns - now_ns // 2
+            time_ns = earliest_ns
         return time_ns

@@ -1,4 +1,4 @@
-"""One client of a group: it believes what f + 1 replicas say in the same bytes, for one of them is honest."""
+"""A PBFT client, which accepts a result once f + 1 replicas return the same bytes, since one of them is honest."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ if TYPE_CHECKING:
 
 
 class PbftClient:
-    """See the module. It has one request at a time.
+    """Signs one request at a time, and accepts its result once f + 1 replicas agree on it.
 
     Args:
-        name: of the client; the replicas know its key.
-        config: settings of the group.
-        sign: signs bytes for this client.
-        verify: says whether a replica has signed bytes.
-        sequence: the number of its last request. After a restart, a clock that never goes back will do.
+        name: the client's name, by which the replicas know its key.
+        config: the settings of the group.
+        sign: signs bytes with this client's key.
+        verify: checks a replica's signature.
+        sequence: the number of the client's last request. After a restart, a time that never decreases will do.
 
     Attributes:
-        request: the one that has no answer yet; None: there is none. Send it to one replica, and after a while to all.
-        view: the last one that f + 1 replicas have answered from; replica ``view % config.size`` leads it.
+        request: the pending request, or None. Send it to one replica, and after a timeout to all replicas.
+        view: the last view from which f + 1 replicas replied. Its primary is replica ``view % config.size``.
     """
 
     def __init__(self, name: str, config: PbftConfig, sign: Sign, verify: Verify, sequence: int = 0) -> None:
@@ -36,15 +36,15 @@ class PbftClient:
         self._replies: dict[int, tuple[bytes, int]] = {}  # by replica: result and view
 
     def ask(self, data: bytes) -> Request:
-        """Begins a request; returns it. Call it when the one before has its answer."""
-        assert self.request is None, "one request at a time"
+        """Creates and returns the next signed request. The previous request must have its result."""
+        assert self.request is None, "the previous request is still pending: a client sends one request at a time"
         self._sequence += 1
         self._replies = {}
         self.request = make_request(self.name, self._sequence, data, self._sign)
         return self.request
 
     def receive(self, message: Message) -> bytes | None:
-        """Takes the message of a replica; returns the result if it is certain now."""
+        """Handles a replica's message. Returns the result once f + 1 replicas agree on it, and otherwise None."""
         if self.request is None or message.kind is not Kind.REPLY or message.sequence != self.request.sequence:
             return None
         reply = read_body(message.body, Reply) if is_sound(message, self._config.size, self._verify) else None

@@ -1,7 +1,8 @@
-"""What a new view begins with: a function of the view changes that its primary has got.
+"""Computes the checkpoint and batches that a new view starts with, from the VIEW_CHANGE messages.
 
-A batch that may be final somewhere must keep its place (section 5.4 of the paper; Castro's dissertation, 3.2.4). Each
-replica runs this function on the view changes inside a NEW_VIEW, so a primary cannot choose for itself.
+A batch that may have committed on any replica must keep its sequence number (section 5.4 of the paper; Castro's
+dissertation, 3.2.4). Each replica repeats the computation on the view changes inside a NEW_VIEW, so the primary cannot
+choose freely.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Decision(NamedTuple):
-    """A checkpoint, and the batches behind it."""
+    """The start of a view: a checkpoint's sequence number and digest, and the digests of the batches after it."""
 
     start: int
     root: bytes
@@ -31,12 +32,12 @@ class Decision(NamedTuple):
         return self.start + len(self.digests)
 
     def digest_at(self, sequence: int) -> bytes | None:
-        """Returns which batch has a place; None: this does not say it."""
+        """Returns the digest of the batch at a sequence number, or None if the decision does not cover it."""
         return self.digests[sequence - self.start - 1] if self.start < sequence <= self.last else None
 
 
 class _Votes(NamedTuple):
-    """A view change, by sequence numbers."""
+    """The contents of a VIEW_CHANGE message, indexed by sequence number."""
 
     stable: int
     prepared: dict[int, tuple[bytes, int]]
@@ -44,23 +45,26 @@ class _Votes(NamedTuple):
 
 
 def decide(changes: Sequence[ViewChange], config: PbftConfig) -> Decision | None:
-    """Returns what a view begins with; None: more view changes are needed."""
+    """Returns the checkpoint and batches that a new view starts with, or None if more view changes are needed."""
     checkpoint = _choose_checkpoint(changes, config)
     if checkpoint is None:
         return None
     start, root = checkpoint
     votes = [
         _Votes(
-            one.stable,
-            {at: (digest, view) for at, digest, view in one.prepared},
-            {(at, digest): view for at, digest, view in one.pre_prepared},
+            change.stable,
+            {sequence: (digest, view) for sequence, digest, view in change.prepared},
+            {(sequence, digest): view for sequence, digest, view in change.pre_prepared},
         )
-        for one in changes
+        for change in changes
     ]
-    # A liar may name any number, so the window limits it. NULLs at the end stay: one of them may be final somewhere.
-    named = [at for one in votes for at in one.prepared if start < at <= start + config.window]
+    # A faulty replica may claim any number, hence the window. Trailing NULL batches are kept, because one of them may
+    # have committed on some replica.
+    prepared_sequences = [
+        sequence for vote in votes for sequence in vote.prepared if start < sequence <= start + config.window
+    ]
     digests = []
-    for sequence in range(start + 1, max(named, default=start) + 1):
+    for sequence in range(start + 1, max(prepared_sequences, default=start) + 1):
         digest = _choose(sequence, votes, config)
         if digest is None:
             return None
@@ -69,29 +73,33 @@ def decide(changes: Sequence[ViewChange], config: PbftConfig) -> Decision | None
 
 
 def _choose_checkpoint(changes: Sequence[ViewChange], config: PbftConfig) -> tuple[int, bytes] | None:
-    """Returns the latest checkpoint that an honest replica has, and behind which a quorum can go on."""
-    for start, root in sorted({one for change in changes for one in change.checkpoints}, reverse=True):
-        reached = sum(change.stable <= start for change in changes)
-        holders = sum((start, root) in change.checkpoints for change in changes)
-        if reached >= config.quorum and holders > config.faulty:
+    """Returns the latest checkpoint that an honest replica holds and from which a quorum can continue, or None."""
+    for start, root in sorted({checkpoint for change in changes for checkpoint in change.checkpoints}, reverse=True):
+        not_past_count = sum(change.stable <= start for change in changes)
+        holder_count = sum((start, root) in change.checkpoints for change in changes)
+        if not_past_count >= config.quorum and holder_count > config.faulty:
             return start, root
     return None
 
 
 def _choose(sequence: int, votes: Sequence[_Votes], config: PbftConfig) -> bytes | None:
-    """Returns the digest for a place; None: it cannot be known yet."""
-    begun = [one for one in votes if one.stable < sequence]
-    named = {one.prepared[sequence] for one in votes if sequence in one.prepared}
-    for digest, view in sorted(named, key=lambda one: (-one[1], one[0])):
-        # A1: a quorum has prepared nothing that speaks against it. A2: an honest replica has voted for it, and has it.
-        fitting = sum(_fits(one.prepared.get(sequence), digest, view) for one in begun)
-        voters = sum(one.pre_prepared.get((sequence, digest), -1) >= view for one in votes)
-        if fitting >= config.quorum and voters > config.faulty:
+    """Returns the digest of the batch that a new view assigns to a sequence number.
+
+    It is NULL if a quorum prepared nothing there, and None if more view changes are needed.
+    """
+    covering_votes = [vote for vote in votes if vote.stable < sequence]
+    candidates = {vote.prepared[sequence] for vote in votes if sequence in vote.prepared}
+    for digest, view in sorted(candidates, key=lambda candidate: (-candidate[1], candidate[0])):
+        # A1: a quorum has prepared no conflicting batch. A2: an honest replica pre-prepared this batch, so holds it.
+        compatible_count = sum(_fits(vote.prepared.get(sequence), digest, view) for vote in covering_votes)
+        voter_count = sum(vote.pre_prepared.get((sequence, digest), -1) >= view for vote in votes)
+        if compatible_count >= config.quorum and voter_count > config.faulty:
             return digest
-    if sum(sequence not in one.prepared for one in begun) >= config.quorum:
+    if sum(sequence not in vote.prepared for vote in covering_votes) >= config.quorum:
         return NULL
     return None
 
 
 def _fits(prepared: tuple[bytes, int] | None, digest: bytes, view: int) -> bool:
+    """Returns whether a replica has prepared nothing that conflicts with ``digest`` in ``view`` (condition A1)."""
     return prepared is None or prepared[1] < view or prepared == (digest, view)

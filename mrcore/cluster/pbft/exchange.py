@@ -1,8 +1,8 @@
-"""Gets replicas what they lack: lost messages, batches that only others have, and whole states.
+"""Brings lagging replicas up to date: retransmits messages, fetches batches, and transfers whole states.
 
-Each replica says now and then where it stands, also when there is nothing to do. Who has said the same twice gets from
-each other replica what it has said about the next batches. Whoever lacks more than others still have takes a state that
-f + 1 of them have: one of them is honest.
+Each replica periodically broadcasts its progress in a STATUS message, even when idle. If a replica reports the same
+progress twice, every other replica resends its own messages for the next batches. A replica that is behind what the
+others still retain fetches a state that f + 1 replicas hold, since one of them is honest.
 """
 
 from __future__ import annotations
@@ -14,12 +14,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.cluster.pbft.replica import PbftReplica
 
+# The maximum number of digests for which the last queried replica is remembered.
 ASKED_MAX = 1000
-SLOTS_MAX = 16  # about which a replica tells another one at a time
+SLOTS_MAX = 16  # the number of slots whose messages are retransmitted in reply to one STATUS
 
 
 class Exchange:
-    """See the module. It belongs to one replica.
+    """Handles one replica's STATUS messages, retransmissions and fetches of missing data.
 
     Attributes:
         due_ns: when to call :meth:`pass_time`.
@@ -30,53 +31,59 @@ class Exchange:
         self.due_ns = replica.now_ns
         self._pause_ns = replica.config.status_ns
         self._mark: tuple[int, ...] = ()
-        self._heard: dict[int, tuple[int, int]] = {}  # by replica: where it stood, and when that was heard
-        self._wanted: dict[bytes, int] = {}  # digests, each with the sequence number that needs it; 0: the transfer
+        # By replica: its last executed sequence number, and when that was received.
+        self._heard: dict[int, tuple[int, int]] = {}
+        # The digests being fetched, each with the sequence number that needs it, or 0 for a state transfer.
+        self._wanted: dict[bytes, int] = {}
         self._transfer: Transfer | None = None
         self._asked: dict[bytes, int] = {}  # by digest, the last replica that was asked for it
 
     # ---- what this replica lacks ---------------------------------------------------------------------
 
     def pass_time(self) -> None:
-        """Says where this replica stands, and asks anew for what has not come."""
+        """Broadcasts this replica's STATUS, and retries the fetches that are still unanswered."""
         replica = self._replica
         config = self._replica.config
         views = replica.views
         last = replica.execution.last
-        mark = last, views.view, views.is_active
-        has_moved = mark != self._mark
-        self._mark = mark
-        is_quick = has_moved or self._transfer is not None
-        self._pause_ns = config.status_ns if is_quick else min(2 * self._pause_ns, config.status_ns_max)
+        progress = last, views.view, views.is_active
+        has_progressed = progress != self._mark
+        self._mark = progress
+        resets_backoff = has_progressed or self._transfer is not None
+        self._pause_ns = config.status_ns if resets_backoff else min(2 * self._pause_ns, config.status_ns_max)
         self.due_ns = replica.now_ns + self._pause_ns
         status = Status(replica.slots.low, views.is_active)
         replica.outbox.tell(replica.outbox.make(Kind.STATUS, views.view, last, status))
         if not views.is_active:
             replica.outbox.tell_all(views.proofs())
         self._wanted = {}
-        if not has_moved:
+        if not has_progressed:
             self._choose_state()
         self._ask_for_pieces()
         replica.advance_all()
 
     def fetch(self, digest: bytes, sequence: int = 0) -> None:
-        """Asks some of the others for the bytes with a digest; after a while, other ones."""
+        """Requests the data with a digest: a batch from f + 1 replicas, or a state piece (``sequence`` 0) from one.
+
+        Each retry goes to the next replicas in round-robin order.
+        """
         if digest in self._wanted:
             return
         replica = self._replica
         self._wanted[digest] = sequence
         message = replica.outbox.make(Kind.FETCH, 0, 0, digest)
         size = replica.config.size
-        turn = self._asked.pop(digest, replica.me + len(self._asked)) % size
+        peer = self._asked.pop(digest, replica.me + len(self._asked)) % size
         for _ in range(replica.config.faulty + 1 if sequence else 1):
-            turn = (turn + 1 + ((turn + 1) % size == replica.me)) % size
-            replica.outbox.tell(message, [turn])
-        self._asked[digest] = turn
+            # Advance to the next replica, skipping this one.
+            peer = (peer + 1 + ((peer + 1) % size == replica.me)) % size
+            replica.outbox.tell(message, [peer])
+        self._asked[digest] = peer
         if len(self._asked) > ASKED_MAX:
             del self._asked[next(iter(self._asked))]
 
     def take(self, message: Message) -> None:
-        """Takes what was asked for."""
+        """Stores a fetched batch or state piece, ignoring data that was not requested."""
         sequence = self._wanted.pop(message.digest, None)
         self._asked.pop(message.digest, None)
         if sequence is None:
@@ -91,19 +98,20 @@ class Exchange:
             self._ask_for_pieces()
 
     def _choose_state(self) -> None:
-        """Wants the last state that is known to be right, if this replica does not get there by itself."""
+        """Starts fetching the latest certified checkpoint, if one is ahead of this stalled replica."""
         if self._transfer is not None and self._transfer.is_moving():
-            return  # there may be a later state, but who begins anew each time never gets one
+            return  # a later checkpoint may exist, but always restarting would never finish a transfer
         replica = self._replica
-        found = replica.execution.states.certified(replica.execution.last, replica.config.faulty + 1)
+        candidates = replica.execution.states.certified(replica.execution.last, replica.config.faulty + 1)
         decision = replica.views.decision
         if decision.start > replica.execution.last:
-            found.append((decision.start, decision.root))
-        sequence, root = max(found, default=(0, b""))
+            candidates.append((decision.start, decision.root))
+        sequence, root = max(candidates, default=(0, b""))
         if sequence and (self._transfer is None or self._transfer.sequence < sequence):
             self._transfer = Transfer(sequence, root, replica.execution.states)
 
     def _ask_for_pieces(self) -> None:
+        """Requests the missing pieces of the state transfer, and restores the state once it is complete."""
         transfer = self._transfer
         execution = self._replica.execution
         if transfer is None:
@@ -121,37 +129,37 @@ class Exchange:
     # ---- what others lack ----------------------------------------------------------------------------
 
     def serve(self, message: Message) -> None:
-        """Sends what somebody has asked for, if it is here."""
+        """Replies to a FETCH with the requested state piece or batch, if this replica has it."""
         replica = self._replica
         body = replica.execution.states.lend(message.digest, message.sender)
         if body is None:
-            found = (slot.batches.get(message.digest) for slot in replica.slots.all())
-            body = next((one for one in found if one is not None), None)
+            batches = (slot.batches.get(message.digest) for slot in replica.slots.all())
+            body = next((batch for batch in batches if batch is not None), None)
         if body is not None:
             replica.outbox.tell(replica.outbox.wrap(body), [message.sender])
 
     def answer(self, message: Message) -> None:
-        """Hears where another replica stands, and sends what it lacks if it has not moved since the last time."""
+        """Records another replica's STATUS, and resends the messages it lacks if it is stalled or in an old view."""
         replica = self._replica
         status = read_body(message.body, Status)
-        before, heard_ns = self._heard.get(message.sender, (-1, 0))
-        if status is None or (before >= 0 and replica.now_ns - heard_ns < replica.config.status_ns // 2):
+        previous_sequence, received_ns = self._heard.get(message.sender, (-1, 0))
+        if status is None or (previous_sequence >= 0 and replica.now_ns - received_ns < replica.config.status_ns // 2):
             return
         self._heard[message.sender] = message.sequence, replica.now_ns
         replica.execution.states.hear_progress(message.sender, message.sequence)
         views = replica.views
-        found = []
+        to_resend = []
         if (message.view, status.is_active) < (views.view, views.is_active):
-            found += views.proofs()
-        if before == message.sequence:
-            own = replica.execution.states.votes_of(replica.me)
-            found += [one for one in own if one.sequence > status.stable]
+            to_resend += views.proofs()
+        if previous_sequence == message.sequence:
+            own_checkpoints = replica.execution.states.votes_of(replica.me)
+            to_resend += [checkpoint for checkpoint in own_checkpoints if checkpoint.sequence > status.stable]
             for sequence in range(message.sequence + 1, message.sequence + 1 + SLOTS_MAX):
                 slot = replica.slots.get(sequence)
                 if slot is not None:
-                    found += [
-                        one
-                        for one in (slot.proposal, slot.prepares.get(replica.me), slot.commits.get(replica.me))
-                        if one is not None
+                    to_resend += [
+                        vote
+                        for vote in (slot.proposal, slot.prepares.get(replica.me), slot.commits.get(replica.me))
+                        if vote is not None
                     ]
-        replica.outbox.tell_all(found, [message.sender])
+        replica.outbox.tell_all(to_resend, [message.sender])

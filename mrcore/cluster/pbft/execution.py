@@ -1,4 +1,4 @@
-"""Runs final batches in their order, and takes checkpoints of what they have come to."""
+"""Executes committed batches in order, and takes checkpoints of the resulting state."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
 
 
 class Execution:
-    """See the module. It belongs to one replica.
+    """Feeds one replica's committed batches to the state machine.
 
     Attributes:
-        last: the last batch that was run.
-        time_ns: its time.
-        requests: those that wait, and the last replies.
-        states: checkpoints.
-        is_busy: the state machine has something to do, and has not answered.
+        last: the sequence number of the last executed batch.
+        time_ns: the timestamp of that batch.
+        requests: the pending requests, and the last reply to each client.
+        states: the checkpoints.
+        is_busy: whether an Execute or TakeCheckpoint action is still unanswered.
     """
 
     def __init__(self, replica: PbftReplica) -> None:
@@ -35,7 +35,7 @@ class Execution:
         self._running: tuple[Request, ...] = ()
 
     def go_on(self) -> None:
-        """Runs what comes next, if it is final and here."""
+        """Executes the next batches as far as they are committed, and fetches a batch whose body is missing."""
         replica = self._replica
         while not self.is_busy and self.last < replica.slots.high:
             slot = replica.slots.get(self.last + 1)
@@ -47,6 +47,7 @@ class Execution:
             self._run(slot.batches[slot.final] if slot.final != NULL else b"")
 
     def _run(self, body: bytes) -> None:
+        """Starts executing an encoded batch, skipping duplicate requests. An empty body is the null batch."""
         batch = read_body(body, Batch) if body else None
         self.last = self.last + 1
         self.is_busy = True
@@ -59,7 +60,7 @@ class Execution:
             self._end()
 
     def finish(self, results: Sequence[bytes]) -> None:
-        """Takes the results of the batch that runs."""
+        """Records the results of the current batch and replies to its clients."""
         running = self._running
         self._running = ()
         self.requests.finish(running, results, self.time_ns)
@@ -68,30 +69,31 @@ class Execution:
         self._end()
 
     def reply(self, client: str) -> None:
-        """Tells a client what its last request has come to."""
+        """Sends a client the result of its last request."""
         replica = self._replica
         sequence, result, _ = self.requests.replies[client]
         message = replica.outbox.make(Kind.REPLY, replica.views.view, sequence, Reply(client, result))
         replica.outbox.actions.append(Send(client, message))
 
     def _end(self) -> None:
+        """Requests a checkpoint if one is due, and otherwise lets the next batch run."""
         if self.last % self._replica.config.interval == 0:
             self._replica.outbox.actions.append(TakeCheckpoint(self.last))
         else:
             self.is_busy = False
 
     def hold(self, data: bytes) -> None:
-        """Takes the state after the last batch, and tells others its digest when it is durable."""
+        """Stores the state after the last batch as a checkpoint, and broadcasts its digest once it is durable."""
         outbox = self._replica.outbox
         clients = tuple((name, *reply) for name, reply in self.requests.replies.items())
         state = encode(State(self.last, self.time_ns, clients, data))
         outbox.write({f"state/{self.last}": state})
-        # No view in it: those of all replicas must be equal.
+        # The view is always 0, because the CHECKPOINT messages of all replicas must match.
         outbox.vote(outbox.make(Kind.CHECKPOINT, 0, self.last, self.states.add(self.last, state)))
         self.is_busy = False
 
     def restore(self, sequence: int, body: bytes) -> bool:
-        """Goes on from the state after a batch; returns whether it is that."""
+        """Resumes from an encoded checkpoint. Returns False if it is invalid or has another sequence number."""
         state = read_body(body, State)
         if state is None or state.sequence != sequence:
             return False

@@ -1,8 +1,8 @@
-"""What replicas and clients say to each other, and what they sign.
+"""The messages between PBFT replicas and clients, and their signatures.
 
-All messages of replicas have one shape. The signature is over domain, kind, view, sequence, digest and sender. The
-digest is that of the body, if there is one. So nothing of a message can be changed, and no vote can be taken for
-another one.
+All replica messages have the same structure. The signature covers a domain prefix and the kind, view, sequence, digest
+and sender. If a message has a body, the digest is the body's hash. So no part of a message can be altered, and no vote
+can be passed off as another.
 
 ============  ============  ===============================================================
 kind          sequence      digest, and body
@@ -14,9 +14,9 @@ CHECKPOINT    of the state  of the state's list of pieces
 VIEW_CHANGE   0             of the body: :class:`ViewChange`
 NEW_VIEW      0             of the body: :class:`NewView`
 STATUS        executed      of the body: :class:`Status`
-FETCH         0             of what is wanted
-BODY          0             of the body: what somebody has fetched
-REQUEST       0             of the body: :class:`Request`, passed on to the primary
+FETCH         0             of the requested data
+BODY          0             of the body: the data that a FETCH requested
+REQUEST       0             of the body: :class:`Request`, forwarded to the primary
 REPLY         the client's  of the body: :class:`Reply`
 ============  ============  ===============================================================
 """
@@ -38,12 +38,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     Sign = Callable[[bytes], bytes]
-    Verify = Callable[[int | str, bytes, bytes], bool]  # of a replica's number or a client's name
+    Verify = Callable[[int | str, bytes, bytes], bool]  # the signer is a replica's number or a client's name
 
 NUMBER_MAX = (1 << 62) - 1
-DATA_BYTES_MAX = 1 << 20  # of one request
+DATA_BYTES_MAX = 1 << 20  # per request
 BODY_BYTES_MAX = 64 << 20
-SLOTS_MAX = 1 << 16  # entries of a list in a view change
+SLOTS_MAX = 1 << 16  # the maximum length of a list in a view change
 NULL = bytes(32)  # the digest of a batch with no request; a new view fills gaps with it
 
 Number = Annotated[int, msgspec.Meta(ge=0, le=NUMBER_MAX)]
@@ -57,7 +57,7 @@ _HEAD = struct.Struct(">BQQB")
 
 
 class Kind(enum.IntEnum):
-    """See the table above."""
+    """The type of a replica message. The module's docstring lists the fields of each type."""
 
     PRE_PREPARE = 1
     PREPARE = 2
@@ -76,7 +76,7 @@ _WITHOUT_BODY = (Kind.PREPARE, Kind.COMMIT, Kind.CHECKPOINT, Kind.FETCH)
 
 
 class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What a replica says."""
+    """A signed message from a replica."""
 
     kind: Kind
     view: Number
@@ -88,7 +88,7 @@ class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What a client wants to have done, once. Its numbers grow; it waits for each answer."""
+    """A client's request, which is executed once. A client uses increasing numbers and waits for each reply."""
 
     client: Name
     sequence: Annotated[int, msgspec.Meta(ge=1, le=NUMBER_MAX)]
@@ -97,41 +97,42 @@ class Request(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Batch(msgspec.Struct, frozen=True, array_like=True):
-    """Requests that are ordered together, and the clock of the primary."""
+    """Requests that are ordered together, with the primary's timestamp."""
 
     time_ns: Number
     requests: Annotated[tuple[Request, ...], msgspec.Meta(min_length=1, max_length=BATCH_MAX)]
 
 
 class ViewChange(msgspec.Struct, frozen=True, array_like=True):
-    """What a replica has voted for in earlier views. Lists are sorted."""
+    """The body of a VIEW_CHANGE: a replica's checkpoints and its votes in earlier views, as sorted lists."""
 
-    stable: Number  # h: the log begins behind it
-    checkpoints: Annotated[tuple[tuple[Number, Digest], ...], msgspec.Meta(min_length=1, max_length=4)]  # C
+    stable: Number  # h in the paper: the stable checkpoint after which the log starts
+    # C in the paper.
+    checkpoints: Annotated[tuple[tuple[Number, Digest], ...], msgspec.Meta(min_length=1, max_length=4)]
     # P: sequence, digest, and the last view in which it was prepared
     prepared: Annotated[tuple[tuple[Number, Digest, Number], ...], msgspec.Meta(max_length=SLOTS_MAX)]
-    # Q: the same of what was pre-prepared, perhaps with several digests for a sequence
+    # Q: sequence, digest, and the last view in which it was pre-prepared; a sequence may have several digests
     pre_prepared: Annotated[tuple[tuple[Number, Digest, Number], ...], msgspec.Meta(max_length=SLOTS_MAX)]
 
 
 class NewView(msgspec.Struct, frozen=True, array_like=True):
-    """What a view begins with, and why."""
+    """The body of a NEW_VIEW: the view's initial checkpoint and batches, and the view changes that justify them."""
 
     changes: Annotated[tuple[Message, ...], msgspec.Meta(max_length=SIZE_MAX)]
-    start: Number  # the checkpoint, and the digest of its state
+    start: Number  # the checkpoint's sequence number; root is the digest of its state
     root: Digest
-    digests: Annotated[tuple[Digest, ...], msgspec.Meta(max_length=SLOTS_MAX)]  # of the batches behind it
+    digests: Annotated[tuple[Digest, ...], msgspec.Meta(max_length=SLOTS_MAX)]  # the batches after the checkpoint
 
 
 class Status(msgspec.Struct, frozen=True, array_like=True):
-    """Where a replica stands, so that others can send what it lacks."""
+    """A replica's progress, from which other replicas determine the messages that it lacks."""
 
     stable: Number
-    is_active: bool  # whether it takes part in its view
+    is_active: bool  # whether the replica participates in its view
 
 
 class Reply(msgspec.Struct, frozen=True, array_like=True):
-    """What a request has come to."""
+    """The result of a client's request."""
 
     client: Name
     result: bytes
@@ -145,10 +146,10 @@ _Body = TypeVar("_Body")
 
 
 def decode(payload: bytes) -> Message:
-    """Returns the message of a replica. Nothing is known of its signature yet.
+    """Decodes a replica's message without verifying its signature.
 
     Raises:
-        ProtocolError: it is none.
+        ProtocolError: the payload is not a valid message.
     """
     try:
         return _message(payload)
@@ -157,7 +158,7 @@ def decode(payload: bytes) -> Message:
 
 
 def decode_request(payload: bytes) -> Request:
-    """Returns the request of a client; as :func:`decode`."""
+    """Decodes a client's request without verifying its signature. Raises ProtocolError if it is invalid."""
     try:
         return _request(payload)
     except _ERRORS as error:
@@ -165,7 +166,7 @@ def decode_request(payload: bytes) -> Request:
 
 
 def read_body(body: bytes, kind: type[_Body]) -> _Body | None:
-    """Returns what a body says; None: it is not of that kind. A liar may sign anything."""
+    """Decodes a message body as ``kind``, or returns None if it is invalid: a faulty replica may sign anything."""
     try:
         return msgspec.msgpack.decode(body, type=kind)
     except _ERRORS:
@@ -178,17 +179,17 @@ def digest_of(data: bytes) -> bytes:
 
 
 def signed_bytes(kind: Kind, view: int, sequence: int, digest: bytes, sender: int) -> bytes:
-    """Returns what the signature of a message is over."""
+    """Returns the bytes that a message's signature covers."""
     return _MESSAGE + _HEAD.pack(kind, view, sequence, sender) + digest
 
 
 def signed_request(client: str, sequence: int, data: bytes) -> bytes:
-    """Returns what the signature of a request is over."""
+    """Returns the bytes that a request's signature covers."""
     return _REQUEST + encode((client, sequence, data))
 
 
 def is_sound(message: Message, size: int, verify: Verify) -> bool:
-    """Returns whether a replica of the group has signed exactly this."""
+    """Returns whether a message is well formed, matches its digest, and is signed by a replica of the group."""
     if message.sender >= size or (message.kind in _WITHOUT_BODY) != (not message.body):
         return False
     if message.body and digest_of(message.body) != message.digest:
@@ -198,7 +199,7 @@ def is_sound(message: Message, size: int, verify: Verify) -> bool:
 
 
 def is_signed(request: Request, verify: Verify) -> bool:
-    """Returns whether the client that a request names has made it."""
+    """Returns whether a request has a valid signature of the client that it names."""
     signed = signed_request(request.client, request.sequence, request.data)
     return verify(request.client, signed, request.signature)
 

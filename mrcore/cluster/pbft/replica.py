@@ -1,16 +1,17 @@
-"""One replica of a group: messages, time and the news of its disk go in, and what is to be done comes out.
+"""A PBFT replica as a state machine: it takes messages, time and completed writes, and returns actions.
 
-A batch of requests gets its place in three steps. The primary proposes it (PRE_PREPARE). The others say that they
-have accepted it, and nothing else for this place in this view (PREPARE). With 2f of these, no other batch can get the
-place in this view, and a replica says so (COMMIT). With 2f + 1 of those, no other batch can get it in any view.
+A batch of requests gets its sequence number in three phases. The primary proposes it (PRE_PREPARE). Each backup
+announces that it accepts this batch, and no other, for that number in this view (PREPARE). After 2f PREPAREs no other
+batch can get the number in this view, which each replica announces (COMMIT). After 2f + 1 COMMITs no other batch can
+get it in any view.
 
-Whoever drives a replica
+The caller must:
 
-1. does what the actions say, in their order, and calls :meth:`written`, :meth:`executed` and :meth:`checkpointed` when
-   that is done;
-2. gives it each message, and calls :meth:`pass_time` when :attr:`due_ns` has come, which is at once after the start;
-3. starts it again with all that is durable, and with a new state machine: a :class:`Restore` comes if there is a state;
-4. sets :attr:`offset_ns` when the clock of the machine has been set.
+1. perform the actions in order, and call :meth:`written`, :meth:`executed` and :meth:`checkpointed` as they complete;
+2. pass in each message, and call :meth:`pass_time` at :attr:`due_ns`, which is first due immediately after the start;
+3. restart a replica with all its durable data and a new state machine, for which a :class:`Restore` follows if there is
+   a checkpoint;
+4. update :attr:`offset_ns` when the machine's wall clock is adjusted.
 """
 
 from __future__ import annotations
@@ -46,26 +47,31 @@ if TYPE_CHECKING:
 
 
 HEAD_BYTES = 512
-"""More than a request has beside its data."""
+"""An upper bound on the encoded size of a request, excluding its data."""
 PASSED_ON_MAX = 256
-"""While so many requests wait, none is taken from other replicas: a liar may make up clients. Real ones ask again."""
+"""Forwarded requests are dropped while this many requests are pending.
+
+A faulty replica may invent clients, whereas real clients retry.
+"""
 
 
 class PbftReplica:
-    """See the module. No message makes it raise, whoever has sent it.
+    """One replica of a Byzantine-fault-tolerant log. No message from any sender makes it raise an exception.
+
+    Its event methods return a list of actions, which the caller performs in order.
 
     Args:
         me: the number of this replica, from 0.
-        config: settings of the group.
-        sign: signs bytes for this replica.
-        verify: says whether a replica or a client has signed bytes. A client that it does not know has not.
-        kept: what is durable, by name; empty at the first start.
-        now_ns: the time of a clock that is never set; as in all calls.
-        admits: says whether a request may be ordered now. What was ordered runs, whatever it says later.
+        config: the settings of the group.
+        sign: signs bytes with this replica's key.
+        verify: checks the signature of a replica or client. It must return False for an unknown client.
+        kept: the durable data, by name; empty at the first start.
+        now_ns: the time of a monotonic clock. All calls must use the same clock.
+        admits: decides whether a request may be ordered now. Once ordered, a request is executed regardless.
 
     Attributes:
         due_ns: when to call :meth:`pass_time` next.
-        offset_ns: how far the clock that requests are to see is ahead of ``now_ns``.
+        offset_ns: the wall-clock time that requests see, minus ``now_ns``.
     """
 
     def __init__(
@@ -86,43 +92,43 @@ class PbftReplica:
         self.offset_ns = offset_ns
         self._admits = admits
         self._clock = BatchClock(config.clock_ns_max)
-        self.outbox = Outbox(me, [one for one in range(config.size) if one != me], sign)
+        self.outbox = Outbox(me, [replica for replica in range(config.size) if replica != me], sign)
         self.slots = Slots(0, config)
         self.execution = Execution(self)
         self.views = Views(self)
         self.exchange = Exchange(self)
         self._body_bytes_max = config.batch_bytes + DATA_BYTES_MAX + HEAD_BYTES * config.batch_max
-        self._next = 1  # the place of the next batch, if this replica leads
-        self._proposed_ns = 0  # the time of the last one
+        self._next = 1  # the sequence number of the next batch, while this replica is the primary
+        self._proposed_ns = 0  # the timestamp of the last proposed batch
         self._load(kept)
         self.due_ns = now_ns
 
-    # ---- what happens --------------------------------------------------------------------------------
+    # ---- events ------ --------------------------------------------------------------------------------
 
     def receive(self, message: Message, now_ns: int) -> list[Action]:
-        """Takes the message of a replica. The transport need not know who has sent it."""
+        """Handles a replica's message. It is signed, so the transport need not authenticate the sender."""
         self.now_ns = now_ns
         slot = self.slots.get(message.sequence)
         if slot is not None and slot.has_enough(message):
-            return []  # to check a signature costs more than all else
+            return []  # a redundant vote: skip the signature check, which dominates the cost
         if message.sender != self.me and is_sound(message, self.config.size, self.verify):
             self._hear(message)
         return self._take_actions()
 
     def request(self, request: Request, now_ns: int) -> list[Action]:
-        """Takes the request of a client. If it has run, the client is told the result again."""
+        """Handles a client's request. If it was already executed, its result is sent again."""
         self.now_ns = now_ns
         requests = self.execution.requests
         if self._admits(request) and is_signed(request, self.verify):
             if request.sequence == requests.last(request.client):
                 self.execution.reply(request.client)
-            elif requests.add(request) and self.me != self.views.primary:  # the client may not know who leads
+            elif requests.add(request) and self.me != self.views.primary:  # the client may not know the primary
                 message = self.outbox.make(Kind.REQUEST, self.views.view, 0, request)
                 self.outbox.tell(message, [self.views.primary])
         return self._take_actions()
 
     def pass_time(self, now_ns: int) -> list[Action]:
-        """Does what is due."""
+        """Handles the view-change and STATUS timers that have expired by ``now_ns``."""
         self.now_ns = now_ns
         if now_ns >= self.views.due_ns:
             self.views.pass_time()
@@ -131,20 +137,20 @@ class PbftReplica:
         return self._take_actions()
 
     def written(self, number: int, now_ns: int) -> list[Action]:
-        """Hears that all writes up to this one are durable."""
+        """Records that all writes up to ``number`` are durable."""
         self.now_ns = now_ns
         self.outbox.written(number)
         return self._take_actions()
 
     def executed(self, results: Sequence[bytes], now_ns: int) -> list[Action]:
-        """Takes the results of the last Execute, one for each request."""
+        """Accepts the results of the last Execute action, one for each request."""
         self.now_ns = now_ns
         self.execution.finish(results)
         self.views.note_progress()
         return self._take_actions()
 
     def checkpointed(self, state: bytes, now_ns: int) -> list[Action]:
-        """Takes the state that the last TakeCheckpoint has asked for."""
+        """Accepts the state that the last TakeCheckpoint action requested."""
         self.now_ns = now_ns
         self.execution.hold(state)
         return self._take_actions()
@@ -152,6 +158,7 @@ class PbftReplica:
     # ---- messages ------------------------------------------------------------------------------------
 
     def _hear(self, message: Message) -> None:
+        """Passes an authenticated message to the handler for its kind."""
         match message.kind:
             case Kind.PRE_PREPARE | Kind.PREPARE | Kind.COMMIT:
                 self._count(message)
@@ -171,11 +178,12 @@ class PbftReplica:
             case Kind.REQUEST:
                 request = read_body(message.body, Request)
                 requests = self.execution.requests
-                is_room = len(self.execution.requests.waiting) < PASSED_ON_MAX
-                if request is not None and is_room and self._admits(request) and is_signed(request, self.verify):
+                has_capacity = len(self.execution.requests.waiting) < PASSED_ON_MAX
+                if request is not None and has_capacity and self._admits(request) and is_signed(request, self.verify):
                     requests.add(request)
 
     def _count(self, message: Message) -> None:
+        """Records a PRE_PREPARE, PREPARE or COMMIT in its slot, and casts any vote that it enables."""
         slot = self.slots.make(message.sequence)
         if slot is None:
             return
@@ -186,7 +194,7 @@ class PbftReplica:
         self.advance(slot)
 
     def advance(self, slot: Slot) -> None:
-        """Votes for what can be voted for."""
+        """Casts the votes that a slot now allows: PREPARE for an acceptable batch, and COMMIT once it is prepared."""
         view = self.views.view
         if self.views.is_active and slot.sequence <= self.slots.high:
             digest = slot.digest_in(view) or self._accept(slot)
@@ -197,12 +205,12 @@ class PbftReplica:
                 self.outbox.vote(self.outbox.make(Kind.COMMIT, view, slot.sequence, digest))
 
     def advance_all(self) -> None:
-        """The same for all places, after something has changed for many."""
+        """Casts the votes that are now possible in all slots, as after a view change or a stable checkpoint."""
         for slot in self.slots.all():
             self.advance(slot)
 
     def _accept(self, slot: Slot) -> bytes | None:
-        """Accepts the batch that is to have a place in this view, if it is here; returns its digest."""
+        """Votes for the slot's batch in this view. Returns its digest, or None if it is missing or invalid."""
         view = self.views.view
         decision = self.views.decision
         proposal = slot.proposal
@@ -224,13 +232,14 @@ class PbftReplica:
         return digest
 
     def _vote(self, slot: Slot, digest: bytes) -> None:
-        forgotten = slot.vote(self.views.view, digest)
-        self._keep(slot, digest, forgotten)
-        if self.me != self.views.primary:  # it has said so by its proposal
+        """Persists this replica's acceptance of a batch and, on a backup, broadcasts the PREPARE."""
+        evicted = slot.vote(self.views.view, digest)
+        self._keep(slot, digest, evicted)
+        if self.me != self.views.primary:  # the primary's PRE_PREPARE counts as its vote
             self.outbox.vote(self.outbox.make(Kind.PREPARE, self.views.view, slot.sequence, digest))
 
     def _is_fit(self, slot: Slot, body: bytes) -> bool:
-        """Returns whether a proposal has only what clients have asked for, and a time that can be right."""
+        """Returns whether a proposed batch has only admitted requests signed by clients, and a plausible timestamp."""
         batch = read_body(body, Batch)
         if batch is None or len(batch.requests) > self.config.batch_max or not all(map(self._admits, batch.requests)):
             return False
@@ -238,31 +247,32 @@ class PbftReplica:
         early_ns = batch.time_ns - self._time()
         if max(late_ns, early_ns) > self.config.clock_ns_max or batch.time_ns < self._time_before(slot):
             return False
-        return all(is_signed(one, self.verify) for one in batch.requests)
+        return all(is_signed(request, self.verify) for request in batch.requests)
 
     def _time(self) -> int:
+        """Returns the current time for proposing and validating batches."""
         return self._clock.read(self.now_ns, self.now_ns + self.offset_ns, self.execution.time_ns)
 
     def _time_before(self, slot: Slot) -> int:
-        """Returns the time of the batch before a place, or of the last one that has run."""
-        before = self.slots.get(slot.sequence - 1)
-        digest = before.digest_in(self.views.view) if before else None
-        batch = read_body(before.batches[digest], Batch) if before and digest and digest != NULL else None
+        """Returns the earliest valid timestamp for a slot, given the previous batch and the last executed batch."""
+        previous = self.slots.get(slot.sequence - 1)
+        digest = previous.digest_in(self.views.view) if previous else None
+        batch = read_body(previous.batches[digest], Batch) if previous and digest and digest != NULL else None
         return max(self.execution.time_ns if slot.sequence > self.execution.last else 0, batch.time_ns if batch else 0)
 
     # ---- leading -------------------------------------------------------------------------------------
 
     def begin_view(self) -> None:
-        """Votes for what a new view begins with."""
+        """Resets the proposal state for a new view, and votes for the batches carried over into it."""
         self._next = max(self.views.decision.last, self.execution.last) + 1
-        self._proposed_ns = 0  # the clock may have been ahead when this replica led before
+        self._proposed_ns = 0  # the clock may have been ahead when this replica was last the primary
         self.execution.requests.begin_view()
         for sequence in range(self.views.decision.start + 1, self.views.decision.last + 1):
             self.slots.make(sequence)
         self.advance_all()
 
     def _propose(self) -> None:
-        """Proposes batches of what waits, as long as not too many are on their way."""
+        """On the primary, proposes batches of pending requests, up to the limit of batches in flight."""
         last = min(self.slots.high, self.execution.last + self.config.batches_max)
         while self.views.is_active and self.me == self.views.primary and self._next <= last:
             requests = self.execution.requests.take(self.config.batch_max, self.config.batch_bytes)
@@ -280,56 +290,57 @@ class PbftReplica:
     # ---- checkpoints ---------------------------------------------------------------------------------
 
     def _move_window(self) -> None:
-        """Lets the log begin behind the last checkpoint that a quorum has, and this replica, too."""
+        """Truncates the log at the latest checkpoint that both a quorum and this replica hold."""
         states = self.execution.states
-        found = states.certified(self.slots.low, self.config.quorum)
-        stable = [sequence for sequence, root in states.names(self.slots.low + 1) if (sequence, root) in found]
+        certified = states.certified(self.slots.low, self.config.quorum)
+        stable = [sequence for sequence, root in states.names(self.slots.low + 1) if (sequence, root) in certified]
         if stable:
             self._begin_log(stable[-1])
 
     def _begin_log(self, low: int) -> None:
-        gone = self.slots.move(low)
-        names = [f"slot/{slot.sequence}" for slot in gone]
-        names += [_name(slot, digest) for slot in gone for digest in slot.batches]
+        """Makes ``low`` the stable checkpoint, and deletes the slots, batches and checkpoints that it replaces."""
+        removed_slots = self.slots.move(low)
+        names = [f"slot/{slot.sequence}" for slot in removed_slots]
+        names += [_name(slot, digest) for slot in removed_slots for digest in slot.batches]
         names += [f"state/{sequence}" for sequence in self.execution.states.drop(low)]
         self.outbox.write({"low": encode(low)}, names)
         self.advance_all()
 
     def restore(self, sequence: int, state: bytes) -> None:
-        """Goes on from a state that others had."""
+        """Resumes from a checkpoint that was fetched from other replicas."""
         if self.execution.restore(sequence, state):
             self.outbox.write({f"state/{sequence}": state})
-            # Others may wait for this word: perhaps no more than f + 1 have taken the checkpoint themselves.
+            # Other replicas may need this vote for a quorum, as only f + 1 may have taken the checkpoint themselves.
             root = self.execution.states.held[sequence].root
             self.outbox.vote(self.outbox.make(Kind.CHECKPOINT, 0, sequence, root))
             self._begin_log(sequence)
             self._next = max(self._next, sequence + 1)
 
-    # ---- what is kept --------------------------------------------------------------------------------
+    # ---- persistence --------------------------------------------------------------------------------
 
-    def _keep(self, slot: Slot, digest: bytes = NULL, forgotten: Sequence[bytes] = ()) -> None:
-        """Wants the votes for a place to be durable, and a batch."""
-        keep = {f"slot/{slot.sequence}": encode(slot.record)}
+    def _keep(self, slot: Slot, digest: bytes = NULL, evicted: Sequence[bytes] = ()) -> None:
+        """Queues a write of a slot's votes and of the batch with ``digest``, deleting the evicted batches."""
+        values = {f"slot/{slot.sequence}": encode(slot.record)}
         if digest != NULL:
-            keep[_name(slot, digest)] = slot.batches[digest]
-        self.outbox.write(keep, [_name(slot, one) for one in forgotten])
+            values[_name(slot, digest)] = slot.batches[digest]
+        self.outbox.write(values, [_name(slot, old_digest) for old_digest in evicted])
 
     def _load(self, kept: Mapping[str, bytes]) -> None:
-        """Goes on as before a restart. What is kept is this replica's own, so it is believed."""
-        numbers = {
-            kind: sorted(int(name.split("/")[1]) for name in kept if name.startswith(kind))
-            for kind in ("slot/", "state/")
+        """Restores the replica after a restart. The durable data is its own, so it is not verified."""
+        sequences = {
+            prefix: sorted(int(name.split("/")[1]) for name in kept if name.startswith(prefix))
+            for prefix in ("slot/", "state/")
         }
         if "low" in kept:
             self.slots.low = msgspec.msgpack.decode(kept["low"], type=int)
         if "view" in kept:
             self.views.load(msgspec.msgpack.decode(kept["view"], type=ViewRecord))
-        for sequence in numbers["state/"]:
+        for sequence in sequences["state/"]:
             root = self.execution.states.add(sequence, kept[f"state/{sequence}"])
             self.outbox.vote(self.outbox.make(Kind.CHECKPOINT, 0, sequence, root))
-        for sequence in numbers["state/"][-1:]:
+        for sequence in sequences["state/"][-1:]:
             self.execution.restore(sequence, kept[f"state/{sequence}"])
-        for sequence in numbers["slot/"]:
+        for sequence in sequences["slot/"]:
             slot = Slot(sequence, msgspec.msgpack.decode(kept[f"slot/{sequence}"], type=SlotRecord))
             self.slots.put(slot)
             for digest in slot.pre_prepared:
@@ -340,24 +351,25 @@ class PbftReplica:
         self._next = max(self.views.decision.last, self.execution.last, *proposed) + 1
 
     def _say_again(self, slot: Slot) -> None:
-        """Makes the last votes for a place anew, for those who have not got them."""
-        make = self.outbox.make
+        """Broadcasts a slot's latest votes again after a restart, in case other replicas missed them."""
+        signed_message = self.outbox.make
         view = self.views.view
         digest = slot.digest_in(view)
         if digest is not None and self.me != self.views.primary:
-            self.outbox.vote(make(Kind.PREPARE, view, slot.sequence, digest))
+            self.outbox.vote(signed_message(Kind.PREPARE, view, slot.sequence, digest))
         elif digest is not None and slot.sequence > self.views.decision.last:
             batch = read_body(slot.batches[digest], Batch)
             assert batch is not None
-            self.outbox.vote(make(Kind.PRE_PREPARE, view, slot.sequence, batch))
+            self.outbox.vote(signed_message(Kind.PRE_PREPARE, view, slot.sequence, batch))
         if slot.prepared is not None:
-            self.outbox.vote(make(Kind.COMMIT, slot.prepared[0], slot.sequence, slot.prepared[1]))
+            self.outbox.vote(signed_message(Kind.COMMIT, slot.prepared[0], slot.sequence, slot.prepared[1]))
 
     def _take_actions(self) -> list[Action]:
+        """Counts own durable votes, executes and proposes until nothing changes, then returns the queued actions."""
         while True:
-            own = self.outbox.take_own()
-            if own is not None:
-                self._hear(own)
+            own_vote = self.outbox.take_own()
+            if own_vote is not None:
+                self._hear(own_vote)
                 continue
             self.execution.go_on()
             self._propose()
@@ -369,4 +381,5 @@ class PbftReplica:
 
 
 def _name(slot: Slot, digest: bytes) -> str:
+    """Returns the name under which a slot's batch is stored."""
     return f"batch/{slot.sequence}/{digest.hex()}"

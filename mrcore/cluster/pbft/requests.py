@@ -1,4 +1,4 @@
-"""Who has asked for what: requests that wait, and the last reply to each client."""
+"""A replica's client table: the pending requests, and the last reply to each client."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ if TYPE_CHECKING:
 
 
 class Requests:
-    """One request of each client waits at most, so a client takes little room.
+    """Holds at most one pending request and one reply per client, which bounds the memory that a client uses.
 
     Args:
-        client_ns: how long a client is remembered that asks for nothing more.
+        client_ns: how long an idle client is remembered.
 
     Attributes:
-        replies: number, result and time of the last request of each client that has run, the oldest first; they belong
-            to the state.
-        waiting: requests that have not run, in the order in which they came.
+        replies: the number, result and timestamp of each client's last executed request, oldest first. They are part of
+            the replicated state.
+        waiting: the requests that have not been executed, in arrival order.
     """
 
     def __init__(self, client_ns: int) -> None:
@@ -28,52 +28,57 @@ class Requests:
         self._proposed: dict[str, int] = {}
 
     def last(self, client: str) -> int:
-        """Returns the number of the last request of a client that has run."""
+        """Returns the number of a client's last executed request, or 0 if there is none."""
         return self.replies[client][0] if client in self.replies else 0
 
     def add(self, request: Request) -> bool:
-        """Lets a request wait; returns whether it does."""
+        """Queues a request unless it is outdated, and returns whether it is now pending."""
         old = self.waiting.get(request.client)
         if request == old:
             return True
         if request.sequence <= max(self.last(request.client), old.sequence if old else 0):
             return False
-        self.waiting.pop(request.client, None)  # a client must not keep its place with ever new requests
+        self.waiting.pop(request.client, None)  # a new request must not inherit the client's position in the queue
         self.waiting[request.client] = request
         return True
 
     @property
     def first(self) -> Request | None:
-        """The one that has waited longest."""
+        """The oldest pending request, or None."""
         return next(iter(self.waiting.values()), None)
 
     def take(self, count: int, size_max: int) -> tuple[Request, ...]:
-        """Returns requests that were not proposed in this view, of so many bytes at most; one may be larger."""
-        new = [one for one in self.waiting.values() if self._proposed.get(one.client, 0) < one.sequence][:count]
+        """Returns up to ``count`` requests not yet proposed in this view, and marks them as proposed.
+
+        Their data totals at most ``size_max`` bytes, unless a single request is larger.
+        """
+        unproposed = [
+            request for request in self.waiting.values() if self._proposed.get(request.client, 0) < request.sequence
+        ][:count]
         size = 0
         stop = 0
-        while stop < len(new) and (size := size + len(new[stop].data)) <= size_max:
+        while stop < len(unproposed) and (size := size + len(unproposed[stop].data)) <= size_max:
             stop += 1
-        new = new[: max(stop, 1)]
-        self._proposed |= {one.client: one.sequence for one in new}
-        return tuple(new)
+        unproposed = unproposed[: max(stop, 1)]
+        self._proposed |= {request.client: request.sequence for request in unproposed}
+        return tuple(unproposed)
 
     def begin_view(self) -> None:
-        """Forgets what was proposed."""
+        """Marks all pending requests as not yet proposed."""
         self._proposed = {}
 
     def fresh(self, requests: Iterable[Request]) -> tuple[Request, ...]:
-        """Returns those of a batch that have not run. A request that was ordered twice runs once."""
-        last: dict[str, int] = {}
-        found = []
-        for one in requests:
-            if one.sequence > max(self.last(one.client), last.get(one.client, 0)):
-                last[one.client] = one.sequence
-                found.append(one)
-        return tuple(found)
+        """Returns the requests that have not been executed, so that a request that was ordered twice runs once."""
+        last_in_batch: dict[str, int] = {}
+        unexecuted = []
+        for request in requests:
+            if request.sequence > max(self.last(request.client), last_in_batch.get(request.client, 0)):
+                last_in_batch[request.client] = request.sequence
+                unexecuted.append(request)
+        return tuple(unexecuted)
 
     def finish(self, requests: Sequence[Request], results: Sequence[bytes], time_ns: int) -> None:
-        """Notes what requests have come to at a time."""
+        """Records the results of requests executed at ``time_ns``, and forgets clients that were idle too long."""
         for request, result in zip(requests, results, strict=True):
             self.replies.pop(request.client, None)
             self.replies[request.client] = request.sequence, result, time_ns
@@ -82,11 +87,12 @@ class Requests:
         self._forget()
 
     def restore(self, clients: Iterable[tuple[str, int, bytes, int]]) -> None:
-        """Takes the replies of a state."""
+        """Replaces the clients' last replies with those from a checkpoint."""
         self.replies = {name: (sequence, result, time_ns) for name, sequence, result, time_ns in clients}
         self._forget()
 
     def _forget(self) -> None:
-        done = [name for name, one in self.waiting.items() if one.sequence <= self.last(name)]
-        for name in done:
+        """Removes the executed requests from the pending queue."""
+        served_clients = [name for name, request in self.waiting.items() if request.sequence <= self.last(name)]
+        for name in served_clients:
             del self.waiting[name]

@@ -1,4 +1,4 @@
-"""The log of one replica, as it is in memory: for each sequence number the votes of all, and what was voted for."""
+"""A replica's in-memory log: the batches and all replicas' votes for each sequence number."""
 
 from __future__ import annotations
 
@@ -12,29 +12,29 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.cluster.pbft.config import PbftConfig
 
-DIGESTS_MAX = 16  # that a replica remembers of one sequence number; more come only if view after view fails
+DIGESTS_MAX = 16  # digests remembered per sequence number; exceeded only if many views fail in a row
 
 
 class SlotRecord(msgspec.Struct, frozen=True, array_like=True):
-    """What a replica must not forget of a sequence number."""
+    """The durable part of a slot: this replica's own votes."""
 
     pre_prepared: dict[bytes, int]
     prepared: tuple[int, bytes] | None
 
 
 class Slot:
-    """A sequence number.
+    """The agreement state of one sequence number.
 
     Attributes:
-        sequence: the number.
-        proposal: the last PRE_PREPARE that counts.
-        refused: the last view whose proposal this replica has refused.
-        pre_prepared: digests that it has voted for, each with the last view.
-        prepared: the last view in which a quorum wanted a batch, and the digest.
+        sequence: the sequence number.
+        proposal: the current PRE_PREPARE.
+        refused: the last view whose proposal this replica rejected.
+        pre_prepared: the digests that this replica voted for, each with the last view in which it did.
+        prepared: the last view in which a quorum accepted a batch, and that batch's digest.
         prepares: the last PREPARE of each replica.
         commits: the last COMMIT of each replica.
-        batches: bodies by digest.
-        final: the digest of the batch that has this place for ever; None: it is not known.
+        batches: the encoded batches, by digest.
+        final: the digest of the committed batch, or None if it is not known yet.
     """
 
     __slots__ = (
@@ -54,61 +54,66 @@ class Slot:
 
     @property
     def record(self) -> SlotRecord:
-        """What to keep."""
+        """The part of the slot that must survive a restart."""
         return SlotRecord(self.pre_prepared, self.prepared)
 
     def has(self, digest: bytes) -> bool:
-        """Whether the batch is here."""
+        """Returns whether the batch with this digest is available locally."""
         return digest == NULL or digest in self.batches
 
     def digest_in(self, view: int) -> bytes | None:
-        """Returns what this replica has voted for in a view; there is one such digest at most."""
-        return next((digest for digest, at in self.pre_prepared.items() if at == view), None)
+        """Returns the single digest that this replica voted for in a view, or None."""
+        return next((digest for digest, voted_view in self.pre_prepared.items() if voted_view == view), None)
 
     def propose(self, message: Message, view: int) -> None:
-        """Takes a PRE_PREPARE. The first one of the view counts; one of a later view waits if there is room."""
+        """Stores a PRE_PREPARE. The first for the current view wins; one for a later view only fills a vacancy."""
         old = self.proposal
         if old is None or old.view < view or (message.view == view and old.view > view):
             self.proposal = message
 
     def vote(self, view: int, digest: bytes) -> list[bytes]:
-        """Notes what this replica votes for; returns what it forgets for that."""
+        """Records this replica's vote, and returns the digests of the old batches evicted to stay in the limit."""
         self.pre_prepared[digest] = view
         oldest = sorted(self.pre_prepared, key=self.pre_prepared.__getitem__)[:-DIGESTS_MAX]
-        for one in oldest:
-            del self.pre_prepared[one]
-        return [one for one in oldest if one != self.final and self.batches.pop(one, None) is not None]
+        for old_digest in oldest:
+            del self.pre_prepared[old_digest]
+        return [
+            old_digest
+            for old_digest in oldest
+            if old_digest != self.final and self.batches.pop(old_digest, None) is not None
+        ]
 
     def count(self, message: Message, config: PbftConfig) -> None:
-        """Takes a PREPARE or COMMIT. One of each replica counts, that of its last view."""
+        """Records a PREPARE or COMMIT. Only each replica's vote from its latest view counts."""
         votes = self.prepares if message.kind is Kind.PREPARE else self.commits
         if message.sender in votes and votes[message.sender].view >= message.view:
             return
         votes[message.sender] = message
-        # A quorum of COMMITs is enough, also for who has not prepared it: f + 1 of them are honest, and had.
+        # A quorum of COMMITs suffices even if this replica has not prepared the batch: f + 1 honest replicas have.
         if message.kind is Kind.COMMIT and _matching(votes, message.view, message.digest) >= config.quorum:
             self.final = message.digest
 
     def has_enough(self, message: Message) -> bool:
-        """Whether a message is a vote that changes nothing any more. Who has sent it need not be known for that."""
-        if message.kind is Kind.PREPARE:  # a later view needs its own, also for those who lag
+        """Returns whether a message is a vote that can no longer affect this slot, regardless of its sender."""
+        if message.kind is Kind.PREPARE:  # a later view needs its own PREPAREs, for the sake of lagging replicas
             return self.prepared is not None and self.prepared[0] >= message.view
         return message.kind is Kind.COMMIT and self.final is not None
 
     def is_prepared(self, view: int, digest: bytes, config: PbftConfig) -> bool:
-        """Whether a quorum wants a batch in a view: the primary, who has proposed it, and 2f others."""
-        backups = {sender: one for sender, one in self.prepares.items() if sender != view % config.size}
+        """Returns whether a quorum accepted a batch in a view: the primary, which proposed it, and 2f backups."""
+        backups = {sender: vote for sender, vote in self.prepares.items() if sender != view % config.size}
         return _matching(backups, view, digest) >= config.quorum - 1
 
 
 def _matching(votes: dict[int, Message], view: int, digest: bytes) -> int:
-    return sum(one.view == view and one.digest == digest for one in votes.values())
+    return sum(vote.view == view and vote.digest == digest for vote in votes.values())
 
 
 class Slots:
-    """The sequence numbers behind the last stable checkpoint.
+    """The slots after the last stable checkpoint.
 
-    Those of the window can be voted for. Messages for as many behind it are kept, because the others may be ahead.
+    The replica votes only within the window. It buffers messages for one further window, because other replicas may be
+    ahead.
 
     Attributes:
         low: the last stable checkpoint.
@@ -132,13 +137,13 @@ class Slots:
         return self._slots.get(sequence)
 
     def make(self, sequence: int) -> Slot | None:
-        """Returns a slot; None: it is too old, or too far ahead."""
+        """Returns the slot for a sequence number, creating it if needed, or None if it is too old or too far ahead."""
         if not self.low < sequence <= self.high + self._config.window:
             return None
         return self._slots.get(sequence) or self._slots.setdefault(sequence, Slot(sequence))
 
     def put(self, slot: Slot) -> None:
-        """Has a slot of an earlier life."""
+        """Adds a slot that was loaded after a restart."""
         self._slots[slot.sequence] = slot
 
     def all(self) -> list[Slot]:
@@ -146,34 +151,37 @@ class Slots:
         return [self._slots[sequence] for sequence in sorted(self._slots)]
 
     def move(self, low: int) -> list[Slot]:
-        """Begins behind a later checkpoint; returns the slots that go."""
-        gone = [slot for slot in self.all() if slot.sequence <= low]
-        for slot in gone:
+        """Moves the start of the log to a later checkpoint, and returns the removed slots."""
+        removed = [slot for slot in self.all() if slot.sequence <= low]
+        for slot in removed:
             del self._slots[slot.sequence]
         self.low = low
-        return gone
+        return removed
 
     def change(self, checkpoints: tuple[tuple[int, bytes], ...]) -> ViewChange:
-        """Returns what this replica says when it leaves a view."""
+        """Returns the body of the VIEW_CHANGE that this replica sends when it leaves a view."""
         slots = self.all()
-        prepared = [(one.sequence, one.prepared[1], one.prepared[0]) for one in slots if one.prepared]
-        pre_prepared = [(one.sequence, *item) for one in slots for item in sorted(one.pre_prepared.items())]
+        prepared = [(slot.sequence, slot.prepared[1], slot.prepared[0]) for slot in slots if slot.prepared]
+        pre_prepared = [(slot.sequence, *item) for slot in slots for item in sorted(slot.pre_prepared.items())]
         return ViewChange(self.low, checkpoints, tuple(prepared), tuple(pre_prepared))
 
 
 def is_possible(change: ViewChange, view: int, config: PbftConfig) -> bool:
-    """Returns whether an honest replica could say this when it leaves for a view."""
+    """Returns whether an honest replica could have sent this VIEW_CHANGE to move to ``view``."""
     low = change.stable
     high = change.stable + config.window
-    prepared = [one[0] for one in change.prepared]
-    pre_prepared = [one[:2] for one in change.pre_prepared]
-    checkpoints = [one[0] for one in change.checkpoints]
+    prepared = [entry[0] for entry in change.prepared]
+    pre_prepared = [entry[:2] for entry in change.pre_prepared]
+    checkpoints = [entry[0] for entry in change.checkpoints]
     return (
-        all(low < at <= high and before < view for at, _, before in change.prepared + change.pre_prepared)
+        all(
+            low < sequence <= high and voted_view < view
+            for sequence, _, voted_view in change.prepared + change.pre_prepared
+        )
         and len(change.pre_prepared) <= DIGESTS_MAX * config.window
-        and all(one < other for one, other in pairwise(prepared))
-        and all(one < other for one, other in pairwise(pre_prepared))
-        and all(one < other for one, other in pairwise(checkpoints))
+        and all(left < right for left, right in pairwise(prepared))
+        and all(left < right for left, right in pairwise(pre_prepared))
+        and all(left < right for left, right in pairwise(checkpoints))
         and checkpoints[0] == low
         and checkpoints[-1] <= high
     )

@@ -1,8 +1,9 @@
-"""States that replicas have agreed on, in pieces that are checked one by one.
+"""Checkpoints of the replicated state, split into pieces that can be verified individually.
 
-The digest of a state is that of the list of its pieces' digests. So whoever knows it can take each piece from
-anybody. The state has more than the state machine's own: the last reply to each client, or a request could run twice
-at a replica that has got its state from others."""
+A checkpoint's digest is the hash of the list of its pieces' digests. So a replica that knows the digest can fetch each
+piece from any replica. A checkpoint holds the last reply to each client in addition to the state machine's data;
+otherwise a request could run twice on a replica that fetched its state.
+"""
 
 from __future__ import annotations
 
@@ -17,44 +18,44 @@ if TYPE_CHECKING:
     from mrcore.cluster.pbft.config import PbftConfig
 
 PIECES_MAX = 1 << 16
-VOTES_MAX = 4  # checkpoints that a replica may have beside each other
-FETCHES_MAX = 8  # pieces that are asked for at the same time
+VOTES_MAX = 4  # CHECKPOINT messages kept per replica: as many checkpoints as it may hold at once
+FETCHES_MAX = 8  # the maximum number of pieces requested concurrently
 
 _NAMES: Any = Annotated[list[Digest], msgspec.Meta(max_length=PIECES_MAX)]
 
 
 class State(msgspec.Struct, frozen=True, array_like=True):
-    """What all requests up to one batch have come to."""
+    """The replicated state after all batches up to ``sequence``."""
 
     sequence: Number
-    time_ns: Number  # of the last batch
+    time_ns: Number  # the timestamp of the last batch
     clients: tuple[tuple[Name, Number, bytes, Number], ...]  # name, number of the last request, result, time
-    data: bytes  # of the state machine
+    data: bytes  # the state machine's own state
 
 
 class Checkpoint:
-    """A state in pieces.
+    """An encoded state, split into pieces for transfer.
 
     Attributes:
-        root: the digest of the state.
-        pieces: what others may want, by digest.
+        root: the digest of the state, which is the hash of the list of piece digests.
+        pieces: that list and all pieces, by digest.
     """
 
     __slots__ = ("pieces", "root")
 
     def __init__(self, state: bytes, piece_bytes: int) -> None:
-        parts = [state[at : at + piece_bytes] for at in range(0, len(state), piece_bytes)]
-        names = [digest_of(part) for part in parts]
-        index = encode(names)
+        parts = [state[offset : offset + piece_bytes] for offset in range(0, len(state), piece_bytes)]
+        digests = [digest_of(part) for part in parts]
+        index = encode(digests)
         self.root = digest_of(index)
-        self.pieces = {self.root: index, **dict(zip(names, parts, strict=True))}
+        self.pieces = {self.root: index, **dict(zip(digests, parts, strict=True))}
 
 
 class States:
-    """The checkpoints of this replica, and what others say of theirs.
+    """This replica's checkpoints, and the CHECKPOINT votes of all replicas.
 
     Attributes:
-        held: this replica's own, by sequence number, in order.
+        held: this replica's checkpoints by sequence number, in ascending order.
     """
 
     def __init__(self, config: PbftConfig) -> None:
@@ -64,17 +65,19 @@ class States:
         self._votes: dict[int, dict[int, Message]] = {}  # by sender and sequence number
 
     def add(self, sequence: int, state: bytes) -> bytes:
-        """Holds a state; returns its digest."""
+        """Stores a state as a checkpoint and returns its digest."""
         self.held[sequence] = Checkpoint(state, self._config.piece_bytes)
         return self.held[sequence].root
 
     def names(self, low: int) -> tuple[tuple[int, bytes], ...]:
-        """Returns the checkpoints from one on with their digests. That before the first batch has none."""
-        first = ((0, NULL),) if low == 0 else ()
-        return first + tuple((sequence, one.root) for sequence, one in self.held.items() if sequence >= low)
+        """Returns (sequence, digest) for each checkpoint from ``low`` on. The initial state has the digest NULL."""
+        initial = ((0, NULL),) if low == 0 else ()
+        return initial + tuple(
+            (sequence, checkpoint.root) for sequence, checkpoint in self.held.items() if sequence >= low
+        )
 
     def vote(self, message: Message) -> None:
-        """Takes a CHECKPOINT. The last few of each replica count."""
+        """Records a CHECKPOINT message, keeping only the latest few of each replica."""
         votes = self._votes.setdefault(message.sender, {})
         votes.setdefault(message.sequence, message)
         if len(votes) > VOTES_MAX:
@@ -85,41 +88,46 @@ class States:
         return list(self._votes.get(sender, {}).values())
 
     def certified(self, above: int, count: int) -> list[tuple[int, bytes]]:
-        """Returns the states above a number that so many replicas have, in order; some more than once."""
-        said = [(one.sequence, one.digest) for votes in self._votes.values() for one in votes.values()]
-        return sorted(one for one in said if one[0] > above and said.count(one) >= count)
+        """Returns (sequence, digest) of the checkpoints after ``above`` that at least ``count`` replicas hold.
+
+        The list is sorted and may contain duplicates.
+        """
+        claims = [(vote.sequence, vote.digest) for votes in self._votes.values() for vote in votes.values()]
+        return sorted(claim for claim in claims if claim[0] > above and claims.count(claim) >= count)
 
     def drop(self, low: int) -> list[int]:
-        """Forgets checkpoints before one; returns their numbers. Those that somebody is fetching stay."""
-        gone = [sequence for sequence in self.held if sequence < low and sequence not in self._lent.values()]
-        for sequence in gone:
+        """Drops the checkpoints before ``low`` that no replica is fetching, and returns their sequence numbers."""
+        dropped = [sequence for sequence in self.held if sequence < low and sequence not in self._lent.values()]
+        for sequence in dropped:
             del self.held[sequence]
-        return gone
+        return dropped
 
     def piece(self, digest: bytes) -> bytes | None:
-        """Returns a piece; None: it is not here."""
-        return next((one.pieces[digest] for one in self.held.values() if digest in one.pieces), None)
+        """Returns the piece with this digest from any local checkpoint, or None."""
+        return next(
+            (checkpoint.pieces[digest] for checkpoint in self.held.values() if digest in checkpoint.pieces), None
+        )
 
     def lend(self, digest: bytes, to: int) -> bytes | None:
-        """The same for another replica. If it begins with a state, the state stays until it has it."""
-        started = [sequence for sequence, one in self.held.items() if one.root == digest]
-        if started:
-            self._lent[to] = started[-1]
+        """Returns a piece for replica ``to``. Requesting a checkpoint's root pins it until that replica catches up."""
+        requested_sequences = [sequence for sequence, checkpoint in self.held.items() if checkpoint.root == digest]
+        if requested_sequences:
+            self._lent[to] = requested_sequences[-1]
         return self.piece(digest)
 
     def hear_progress(self, sender: int, sequence: int) -> None:
-        """Hears how far another replica has come."""
+        """Unpins the checkpoint that a replica was fetching, once that replica has reached it."""
         if self._lent.get(sender, sequence + 1) <= sequence:
             del self._lent[sender]
 
 
 class Transfer:
-    """A state that comes from others.
+    """A checkpoint that is being fetched from other replicas.
 
     Args:
-        sequence: of its last batch.
-        root: its digest, which f + 1 replicas have said.
-        states: those that are here: what has not changed since need not come.
+        sequence: the sequence number of its last batch.
+        root: its digest, as reported by f + 1 replicas.
+        states: the local checkpoints, whose unchanged pieces need not be fetched.
     """
 
     def __init__(self, sequence: int, root: bytes, states: States) -> None:
@@ -131,28 +139,28 @@ class Transfer:
         self._pieces: dict[bytes, bytes] = {}
 
     def wanted(self) -> list[bytes]:
-        """Returns what to ask for next."""
+        """Returns the digests to request next: first the list of pieces, then the missing pieces."""
         if self._names is None:
             return [self.root]
-        return [name for name in dict.fromkeys(self._names) if name not in self._pieces][:FETCHES_MAX]
+        return [digest for digest in dict.fromkeys(self._names) if digest not in self._pieces][:FETCHES_MAX]
 
     def is_moving(self) -> bool:
-        """Returns whether something has come since the last call."""
-        before = self._mark
+        """Returns whether any piece has arrived since the last call."""
+        previous_count = self._mark
         self._mark = len(self._pieces) + (self._names is not None)
-        return self._mark > before
+        return self._mark > previous_count
 
     def take(self, digest: bytes, body: bytes) -> None:
-        """Takes a piece whose digest is right."""
+        """Stores a received piece, or the list of pieces. The caller has verified its digest."""
         if digest == self.root:
             self._names = read_body(body, _NAMES)
-            found = {name: self._states.piece(name) for name in self._names or ()}
-            self._pieces = {name: piece for name, piece in found.items() if piece is not None}
+            local_pieces = {piece_digest: self._states.piece(piece_digest) for piece_digest in self._names or ()}
+            self._pieces = {piece_digest: piece for piece_digest, piece in local_pieces.items() if piece is not None}
         elif self._names is not None and digest in self._names:
             self._pieces[digest] = body
 
     def result(self) -> bytes | None:
-        """Returns the state; None: it is not complete."""
+        """Returns the assembled state, or None if pieces are still missing."""
         if self._names is None or len(self._pieces) < len(set(self._names)):
             return None
-        return b"".join(self._pieces[name] for name in self._names)
+        return b"".join(self._pieces[digest] for digest in self._names)
