@@ -1,7 +1,7 @@
-"""One driver's job at the coordinator: takes its steps, and tells the driver what becomes of them.
+"""The coordinator's session for one driver's job, which accepts its steps and reports their progress.
 
-The job outlives the driver's connection. While there is none, its steps go on, and nothing is told: the next connection
-asks for what it wants to know.
+The job outlives the driver's connection. While the driver is disconnected, its steps keep running and notifications are
+dropped. After reconnecting, the driver requests the state that it needs.
 """
 
 from __future__ import annotations
@@ -36,31 +36,31 @@ if TYPE_CHECKING:
 
 
 WAITING_BYTES_MAX = 2 * FROM_DRIVER_BYTES_MAX
-"""Most bytes of submissions that wait for blobs of theirs, because a driver may never send these."""
+"""The limit on the total size of submissions that wait for their blobs, which a driver might never send."""
 
 
 class _Gathering(NamedTuple):
-    """A submission whose blobs are on their way."""
+    """A submission whose blobs are still being transferred."""
 
-    number: int  # of its message
+    number: int  # the submission's sequence number in this session
     submission: Submission
-    size: int  # of the message
-    is_new: bool  # whether its step does not run yet
+    size: int  # the size of the encoded submission in bytes
+    is_new: bool  # whether the step is not running yet
 
 
 class DriverSession:
     """The state of one driver's job, across its connections.
 
     Args:
-        job: its name; those of its steps begin with it.
-        server: the coordinator's process.
+        job: the job's name, which is the prefix of its step names.
+        server: the coordinator's server.
 
     Attributes:
-        seen: when the driver was here last, by the clock that does not jump.
-        is_kept: whether the job waits for a driver as long as it takes.
-        is_leaving: whether the driver waits until no worker runs anything of the job.
+        seen: the monotonic time at which the driver was last connected.
+        is_kept: whether the job is detached, and so waits for a driver indefinitely.
+        is_leaving: whether the driver is waiting for all of the job's attempts to stop.
         is_over: whether the driver has ended the job.
-        offset: by how much the clock of the driver is ahead.
+        offset: how far the driver's clock is ahead of the coordinator's.
     """
 
     def __init__(self, job: str, server: ClusterServer) -> None:
@@ -76,21 +76,21 @@ class DriverSession:
         self._build = ""
         self.is_leaving = False
         self.is_over = False
-        self._wanted: dict[AttemptId, None] = {}  # outputs whose places the driver has asked for
-        self._gathering: dict[str, _Gathering] = {}  # by step, the last one of each
+        self._wanted: dict[AttemptId, None] = {}  # outputs whose location the driver is waiting for
+        self._gathering: dict[str, _Gathering] = {}  # the latest submission of each step
         self._submissions = 0
 
     @property
     def is_connected(self) -> bool:
-        """Whether there is a driver."""
+        """Whether a driver is connected."""
         return self._connection is not None
 
     def serves(self, connection: Connection) -> bool:
-        """Whether no other driver's connection has taken the place of this one."""
+        """Returns False if another driver connection has replaced the given one."""
         return self._connection is None or self._connection is connection
 
     def open(self, message: wire.OpenJob, connection: Connection) -> None:
-        """Takes a driver's connection in the place of an earlier one."""
+        """Attaches a driver's connection, closing any previous one, and replies with the state of the job."""
         if self._connection is not None:
             self._connection.close()
         self._unsent.clear()
@@ -110,13 +110,13 @@ class DriverSession:
         self._puller.restart()
 
     def leave(self, connection: Connection) -> None:
-        """Notes that a connection is over."""
+        """Records that a connection has ended. Does nothing if it was already replaced."""
         if self._connection is connection:
             self._connection = None
             self.seen = self._server.time.monotonic()
 
     def close(self) -> None:
-        """Ends the connection, and leaves no unfinished blob and none that is kept for a step that never came."""
+        """Closes the connection, deletes partial blobs, and unpins the blobs of steps that were never submitted."""
         self.flush()
         if self._connection is not None:
             self._connection.close()
@@ -126,22 +126,25 @@ class DriverSession:
             self._drop(step)
 
     def say(self, message: wire.ToDriver) -> None:
-        """Tells the driver something, if there is one, with the next :meth:`flush`."""
+        """Queues a message for the next :meth:`flush`, or drops it if no driver is connected."""
         if self._connection is None:
             return
         try:
             self._unsent.append(self._frames.encode(TO_DRIVER.encode(message)))
-        except ProtocolError as error:  # in our message
+        except ProtocolError as error:  # our own message cannot be encoded
             if isinstance(message, wire.StepKnown):
-                self.refuse(message.step, MrcoreError(f"too much is known of the step, so begin anew: {error}"))
-            else:  # the driver connects again, and hears where its job is now
-                self._server.note(f"job {self.job}: its driver cannot be told of {type(message).__name__}: {error}")
+                self.refuse(
+                    message.step,
+                    MrcoreError(f"the step's saved state is too large to send, so start the job from scratch: {error}"),
+                )
+            else:  # the driver will reconnect and receive the job's current state
+                self._server.note(f"job {self.job}: cannot send {type(message).__name__} to its driver: {error}")
                 connection = self._connection
                 self.leave(connection)
                 connection.close()
 
     def flush(self) -> None:
-        """Sends what there is to say, in one piece: there may be several messages for each task."""
+        """Sends all queued messages in one write, because there may be several for each task."""
         if self._unsent:
             data = b"".join(self._unsent)
             self._unsent.clear()
@@ -151,13 +154,13 @@ class DriverSession:
                 except OSError:
                     self.leave(self._connection)
 
-    # ---- what the driver says -----------------------------------------------------------------
+    # ---- messages from the driver -----------------------------------------------------------------
 
     def receive(self, data: bytes) -> None:
-        """Takes bytes of the driver.
+        """Decodes bytes from the driver and handles each complete message.
 
         Raises:
-            ProtocolError: they break the protocol.
+            ProtocolError: the bytes violate the protocol.
         """
         for payload in self._frames.feed(data):
             message = FROM_DRIVER.decode(payload)
@@ -190,7 +193,7 @@ class DriverSession:
                 self.is_leaving = True
                 self._server.detach(self.job, is_detached=self.is_kept)
                 if message.keeping is wire.Keeping.ENDED:
-                    self.is_over = True  # also for steps whose blobs are still on their way
+                    self.is_over = True  # also drops steps whose blobs are still being transferred
                     self._server.end_steps(self.job)
             case FindInputs():
                 self._server.questions.ask(message, self.say)
@@ -201,51 +204,57 @@ class DriverSession:
             case AskView():
                 self._server.backend.confirm(lambda log: self._show(log, wants_metrics=message.wants_metrics))
             case wire.OpenJob():
-                raise ProtocolError("a driver opens a second job on its connection")
+                raise ProtocolError("the driver tried to open a second job on one connection")
 
     def _show(self, log: SeenLog | None, *, wants_metrics: bool) -> None:
         metrics = self._server.metrics.text() if wants_metrics else ""
         self.say(msgspec.structs.replace(view_of(self._server, log), metrics=metrics))
 
     def _check(self, step: str) -> None:
+        """Raises AuthenticationError unless the step belongs to this session's job."""
         if step.rpartition("-")[0] != self.job:
-            raise AuthenticationError(f"a driver of job {self.job} speaks of {step}")
+            raise AuthenticationError(
+                f"the driver of job {self.job} referred to step {step}, which belongs to another job"
+            )
 
     def _gather(self, step: str, submission: Submission, size: int) -> None:
-        """Gets the blobs of a step that are not here, and then submits it."""
-        if size + sum(one.size for name, one in self._gathering.items() if name != step) > WAITING_BYTES_MAX:
-            self.refuse(step, UsageError("too many steps at a time wait for their files: submit one after the other"))
+        """Downloads a step's missing blobs from the driver, replicates them, and then submits the step."""
+        if size + sum(pending.size for name, pending in self._gathering.items() if name != step) > WAITING_BYTES_MAX:
+            self.refuse(
+                step, UsageError("too many steps are waiting for their files to upload: submit them one at a time")
+            )
             return
-        wanted = blobs_of(submission.payload)
+        blobs = blobs_of(submission.payload)
         number = self._submissions + 1
         self._submissions = number
         self._gathering[step] = _Gathering(number, submission, size, step not in self._server.steps_of(self.job))
-        self._server.blobs.pin(step, [blob.name for blob in wanted])
-        left = len(wanted)
+        self._server.blobs.pin(step, [blob.name for blob in blobs])
+        remaining = len(blobs)
 
-        def told(error: MrcoreError | None) -> None:  # it may be kept for long, and so must not know the submission
-            nonlocal left
-            left -= 1
+        # This callback may live for a long time, so it must not capture the submission.
+        def told(error: MrcoreError | None) -> None:
+            nonlocal remaining
+            remaining -= 1
             if not self._is_gathering(step, number):
                 return
             if error is not None:
                 self.refuse(step, error)
-            elif not left:
-                self._server.backend.spread(step, wanted, submit)
+            elif not remaining:
+                self._server.backend.spread(step, blobs, submit)
 
         def submit() -> None:
             if self._is_gathering(step, number):
                 self._submit(step, self._gathering[step].submission)
 
-        for blob in wanted:
+        for blob in blobs:
             self._puller.want(blob.name, blob.size, told)
-        if not wanted:
+        if not blobs:
             submit()
 
     def _is_gathering(self, step: str, number: int) -> bool:
-        """Whether a submission still waits: it was not refused, and its step not submitted again."""
-        gathered = self._gathering.get(step)
-        return gathered is not None and gathered.number == number
+        """Returns whether a submission is still pending: neither refused nor replaced by a newer one."""
+        pending = self._gathering.get(step)
+        return pending is not None and pending.number == number
 
     def _submit(self, step: str, submission: Submission) -> None:
         if self.is_over:
@@ -258,20 +267,20 @@ class DriverSession:
             self.refuse(step, error)
 
     def refuse(self, step: str, error: MrcoreError) -> None:
-        """Tells the driver that a step cannot be run."""
+        """Drops a step's pending submission, and sends the driver the error that prevents it from running."""
         self._drop(step)
         self.say(wire.Refused(step, class_name(error), clipped(str(error), TEXT_MAX)))
 
     def _drop(self, step: str) -> None:
-        """Lets the blobs of a step go that was not submitted."""
-        gathered = self._gathering.pop(step, None)
-        if gathered is not None and gathered.is_new:
+        """Discards a step's pending submission, and unpins its blobs unless the step is already running."""
+        pending = self._gathering.pop(step, None)
+        if pending is not None and pending.is_new:
             self._server.blobs.unpin(step)
 
-    # ---- what the driver waits for --------------------------------------------------------------
+    # ---- deferred replies --------------------------------------------------------------
 
     def look_for_news(self) -> None:
-        """Tells the driver where outputs are that it has asked for, and that nothing of a job that it has left runs."""
+        """Sends the replies that have become ready: output locations, and the confirmation of leaving the job."""
         if self.is_leaving and self._server.is_quiet(self.job):
             self.is_leaving = False
             self.say(wire.JobLeft())
@@ -279,10 +288,13 @@ class DriverSession:
             self._look_for(output)
 
     def _look_for(self, output: AttemptId) -> None:
-        """Tells the driver where an output is, or keeps in mind to do so. It hears by a record of one that is lost."""
+        """Sends the driver the location of an output, or defers the reply until the output's worker reconnects.
+
+        Sends nothing for a lost output, because the driver learns of the loss from a journal record.
+        """
         coordinator = self._server.coordinator
         file = coordinator.output(output)
-        if file is None and coordinator.scheduler.output(output) is not None:  # its holder has not come back yet
+        if file is None and coordinator.scheduler.output(output) is not None:  # its worker has not reconnected yet
             self._wanted[output] = None
             return
         self._wanted.pop(output, None)

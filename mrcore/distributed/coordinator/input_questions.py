@@ -1,4 +1,4 @@
-"""Passes on what drivers ask about files on the disks of workers, and the answers."""
+"""Forwards drivers' queries about input files on workers' disks, and routes the replies back."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
 
     from mrcore.executors.coordinator.coordinator import Coordinator
 
-OPEN_MAX = 1000  # questions without an answer: workers that died have left them
+OPEN_MAX = 1000  # the limit on unanswered queries, which accumulate when workers die
 
 
 class _Asked(NamedTuple):
     worker: str
-    number: int  # as the driver has it
+    number: int  # the driver's own number for the query
     tell: Callable[[InputsFound], None]
 
 
 class InputQuestions:
-    """See the module. All calls are made on the thread of the coordinator."""
+    """Relays input file queries between drivers and workers. Used only on the coordinator's thread."""
 
     def __init__(self, coordinator: Coordinator) -> None:
         self._coordinator = coordinator
@@ -33,11 +33,15 @@ class InputQuestions:
         self._open: dict[int, _Asked] = {}
 
     def ask(self, question: FindInputs, tell: Callable[[InputsFound], None]) -> None:
-        """Asks a worker on the host. If there is none, the driver is told which hosts there are."""
+        """Forwards a query to a worker on the requested host, or replies with an error if there is none."""
         hosts = self._coordinator.scheduler.hosts()
         if question.host not in hosts:
-            known = ", ".join(sorted(hosts)[:10]) or "none"
-            tell(InputsFound(question.number, b"", f"no worker is on host {question.host}: there are {known}"))
+            available = ", ".join(sorted(hosts)[:10]) or "none"
+            tell(
+                InputsFound(
+                    question.number, b"", f"no worker is on host {question.host}: hosts with workers: {available}"
+                )
+            )
             return
         number = next(self._numbers)
         self._open[number] = _Asked(hosts[question.host], question.number, tell)
@@ -46,8 +50,8 @@ class InputQuestions:
         self._coordinator.say(hosts[question.host], msgspec.structs.replace(question, number=number))
 
     def hear(self, worker: str, answer: InputsFound) -> None:
-        """Passes an answer on to the driver that has asked, if it comes from the worker that was asked."""
-        asked = self._open.get(answer.number)
-        if asked is not None and asked.worker == worker:
+        """Forwards a reply to the driver that sent the query, provided that it comes from the queried worker."""
+        query = self._open.get(answer.number)
+        if query is not None and query.worker == worker:
             del self._open[answer.number]
-            asked.tell(msgspec.structs.replace(answer, number=asked.number))
+            query.tell(msgspec.structs.replace(answer, number=query.number))

@@ -4,10 +4,10 @@ A worker that reaches its coordinator over loopback listens on loopback only. Th
 machine. But ``--coordinator $(hostname)`` is loopback, too, where the host name resolves to 127.0.1.1, and the
 coordinator's own check of the data port passes. Readers on other machines would dial themselves.
 
-The first connection from another machine shows by which address this machine is reached. From then on, such workers
-are refused, and told that address.
+The first connection from another machine reveals this machine's external address. From then on, loopback workers are
+refused with a message that names that address.
 
-Guessing an interface at the start would open a port that a cluster on one machine never needs.
+Guessing an interface at startup would open a port that a single-machine cluster never needs.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ class Refusal(NamedTuple):
     """Why a worker is not admitted.
 
     Attributes:
-        public_host: the address that it should advertise; empty: not known.
+        public_host: the address that the worker should advertise, or empty if it is unknown.
     """
 
     reason: str
@@ -40,24 +40,24 @@ def public_host_of(connection: PeerConnection) -> str:
     hosts = connection.hosts() if isinstance(connection, TcpConnection) else None
     if hosts is None:
         return ""
-    here, there = hosts
-    return "" if here == there or is_loopback_host(here) or is_loopback_host(there) else here
+    local_host, peer_host = hosts
+    return "" if local_host == peer_host or is_loopback_host(local_host) or is_loopback_host(peer_host) else local_host
 
 
 def are_loopback(addresses: tuple[str, ...]) -> bool:
-    """Whether there are addresses of data ports, and none of them leads to another machine."""
+    """Returns whether there is at least one data port address, and all of them are loopback addresses."""
     try:
         hosts = [parse_addresses(address.removeprefix(PLAIN), 0)[0].host for address in addresses]
-    except UsageError:  # the check of the port says so
+    except UsageError:  # the port check reports the invalid address
         return False
     return bool(hosts) and all(map(is_loopback_host, hosts))
 
 
 def loopback_refusal(connection: PeerConnection, addresses: tuple[str, ...], public_host: str) -> Refusal | None:
-    """Returns why a worker cannot stay with its addresses; None if it can.
+    """Returns a refusal if a worker has only loopback addresses in a multi-machine cluster, otherwise None.
 
     Args:
-        public_host: by which other machines reach the coordinator's; empty: none has connected.
+        public_host: the address at which other machines reach the coordinator, or empty if none has connected.
     """
     if not public_host or not are_loopback(addresses):
         return None

@@ -1,7 +1,7 @@
-"""What the process of a coordinator takes from its machine: the time, a thread, and the way to its log.
+"""The environment of a coordinator: its clocks, event loop, port checks, task source and journal writer.
 
-Coordinators that check each other must all do the same. They take these things from what they have agreed on
-(:mod:`mrcore.distributed.pbft.cluster_machine`).
+PBFT replicas must behave identically, so they replace these with deterministic versions that are driven by the agreed
+log (:mod:`mrcore.distributed.pbft.cluster_machine`).
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class Time(Protocol):
-    """The functions of these names in Python's module ``time``."""
+    """The clock functions of Python's ``time`` module that a coordinator uses."""
 
     def monotonic(self) -> float: ...
     def monotonic_ns(self) -> int: ...
@@ -34,7 +34,7 @@ class Time(Protocol):
 
 
 class Journal(Protocol):
-    """See :class:`mrcore.net.write_thread.WriteThread`."""
+    """Writes batches of records asynchronously, like :class:`mrcore.net.write_thread.WriteThread`."""
 
     took_ns: int
 
@@ -45,24 +45,25 @@ class Journal(Protocol):
 
 
 class Ports(Protocol):
-    """See :class:`mrcore.distributed.coordinator.port_checks.PortChecks`."""
+    """Probes workers' data ports, like :class:`mrcore.distributed.coordinator.port_checks.PortChecks`."""
 
     def check(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None: ...
     def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None: ...
 
 
 class TaskSource(Protocol):
-    """See :class:`mrcore.distributed.coordinator.task_reader.TaskReader`."""
+    """Supplies encoded tasks, like :class:`mrcore.distributed.coordinator.task_reader.TaskReader`."""
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes: ...
     def forget(self, step: str) -> None: ...
 
 
 class Machine(NamedTuple):
-    """See the module.
+    """The services of a coordinator's environment that PBFT replaces with deterministic versions.
 
     Attributes:
-        open_journal: takes the loop, what writes a batch, and what is called on the loop after that.
+        open_journal: creates the journal writer from the loop, a function that writes a batch, and a callback that runs
+            on the loop after each write.
     """
 
     time: Time
@@ -74,6 +75,6 @@ class Machine(NamedTuple):
 
 
 def own_machine(blobs: BlobStore) -> Machine:
-    """Returns the machine on which this process runs, and starts the thread of its loop."""
+    """Returns the real environment of this process, and starts its event loop thread."""
     loop = EventLoop()
     return Machine(time, process_clock(), loop, PortChecks(loop), TaskReader(blobs), journal_writer)

@@ -1,8 +1,8 @@
-"""The port at which a coordinator answers HTTP: ``/metrics`` for those with the metrics token, ``/healthz`` for all.
+"""The coordinator's HTTP port, which serves ``/metrics`` (with the metrics token) and ``/healthz`` (without).
 
-It has a thread of its own, so that unauthenticated peers cost the coordinator's thread nothing. The limits are those of
-every listener (:mod:`mrcore.net.listener`): 256 connections that have not asked yet, each with ten seconds and 16 KiB.
-A connection has one request without a body. A token crosses a network only inside TLS.
+It runs on its own thread, so unauthenticated peers put no load on the coordinator's thread. The usual listener limits
+apply (:mod:`mrcore.net.listener`): 256 connections with an incomplete request, each limited to ten seconds and 16 KiB.
+A connection carries one request without a body. A token crosses the network only over TLS.
 """
 
 from __future__ import annotations
@@ -33,14 +33,17 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
 
 METRICS_PORT = 7459
-ANSWER_S = 5.0  # in which the coordinator's thread has to say its metrics
-ANSWERING_MAX = 64  # connections whose answers are still on their way
-_ANYBODY = Peer(Role.DRIVER, "scraper", SPOKEN.newest, is_newer=False)  # a listener hands over only those with a name
-_NO_TOKEN = "no metrics token: header Authorization: send 'Bearer' and what 'mrcore token show --metrics' prints"
+ANSWER_S = 5.0  # the timeout for the coordinator's thread to produce the metrics
+ANSWERING_MAX = 64  # the limit on connections whose response is still being sent
+# A placeholder identity, because a listener hands over only connections that have one.
+_ANYBODY = Peer(Role.DRIVER, "scraper", SPOKEN.newest, is_newer=False)
+_NO_TOKEN = (
+    "no metrics token: header Authorization: send 'Bearer' followed by the output of 'mrcore token show --metrics'"
+)
 
 
 class Measured(Protocol):
-    """A coordinator of any kind. Any thread may call it."""
+    """The interface that the metrics port needs from any kind of coordinator. It is thread-safe."""
 
     @property
     def is_alive(self) -> bool: ...
@@ -52,25 +55,27 @@ class _Answer(NamedTuple):
     status: str
     body: bytes
     content_type: str = "text/plain; charset=utf-8"
-    more: str = ""  # headers
+    more: str = ""  # extra header lines
 
 
 def check_reach(addresses: Sequence[Address], certificate: Certificate | None) -> None:
     """Raises UsageError if other machines could connect to one of the addresses without TLS."""
     for address in addresses:
         if certificate is None and not resolve(address)[0].is_loopback:
-            how = "add --metrics-cert and --metrics-key, or listen at 127.0.0.1"
-            raise UsageError(f"other machines could reach the metrics without TLS: {address}: {how}")
+            remedy = "add --metrics-cert and --metrics-key, or listen at 127.0.0.1"
+            raise UsageError(f"other machines could reach the metrics without TLS: {address}: {remedy}")
 
 
 class MetricsPort:
-    """A coordinator with such a port; see the module. The coordinator belongs to this object, also if that raises.
+    """Wraps a coordinator and serves its metrics and health over HTTP.
+
+    Takes ownership of the coordinator, and closes it even if the constructor raises.
 
     Attributes:
-        addresses: where it listens.
+        addresses: the listening addresses.
 
     Raises:
-        MrcoreError: it may not or cannot listen.
+        MrcoreError: listening on an address is not permitted, or fails.
     """
 
     def __init__(
@@ -90,7 +95,7 @@ class MetricsPort:
             loop = EventLoop()
             self._loop = loop
             undo.callback(loop.close)
-            with loop.holding():  # somebody may come at once
+            with loop.holding():  # a client may connect before the constructor is done
                 self._listener = Listener(
                     addresses,
                     certificate,
@@ -103,11 +108,11 @@ class MetricsPort:
             undo.pop_all()
         self.addresses = self._listener.addresses
         scheme = "http" if certificate is None else "https"
-        note(f"serving metrics at {', '.join([f'{scheme}://{one}/metrics' for one in self.addresses])}")
+        note(f"serving metrics at {', '.join([f'{scheme}://{address}/metrics' for address in self.addresses])}")
 
     @property
     def is_alive(self) -> bool:
-        """Whether the coordinator works. It goes on without this port."""
+        """Whether the coordinator is running. It keeps running if this port fails."""
         return self._coordinator.is_alive
 
     def close(self) -> None:
@@ -115,14 +120,15 @@ class MetricsPort:
         self._loop.close()
         self._coordinator.close()
 
-    def _answer(self, known: Known) -> None:
-        connection = known.connection
+    def _answer(self, request: Known) -> None:
+        """Sends the response to a complete request, and closes the connection."""
+        connection = request.connection
         self._loop.watch(connection.fd, select.POLLIN, lambda mask: connection.go_on())
-        status, body, content_type, more = self._answer_to(known.rest)
-        head = f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {len(body)}\r\n{more}"
+        status, body, content_type, extra_headers = self._answer_to(request.rest)
+        head = f"HTTP/1.1 {status}\r\nContent-Type: {content_type}\r\nContent-Length: {len(body)}\r\n{extra_headers}"
         head += "Cache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nConnection: close\r\n\r\n"
-        with contextlib.suppress(OSError):  # it has not waited
-            connection.send(head.encode() + (b"" if known.rest.startswith(b"HEAD ") else body))
+        with contextlib.suppress(OSError):  # the client has disconnected
+            connection.send(head.encode() + (b"" if request.rest.startswith(b"HEAD ") else body))
         connection.close()
         if connection.waiting:
             self._answering.append(connection)
@@ -130,10 +136,11 @@ class MetricsPort:
                 self._answering.popleft().abort()
 
     def _answer_to(self, head: bytes) -> _Answer:
-        first, *headers = head.split(b"\r\n")
-        words = first.split(b" ")
+        """Returns the response to a request, given its request line and headers."""
+        request_line, *headers = head.split(b"\r\n")
+        words = request_line.split(b" ")
         if len(words) != 3 or not words[2].startswith(b"HTTP/1."):
-            return _Answer("400 Bad Request", b"no request of HTTP/1: ask for /metrics or /healthz\n")
+            return _Answer("400 Bad Request", b"not an HTTP/1 request: ask for /metrics or /healthz\n")
         path = words[1].partition(b"?")[0]
         if path not in (b"/metrics", b"/healthz"):
             return _Answer("404 Not Found", b"no such path: ask for /metrics or /healthz\n")
@@ -154,7 +161,9 @@ class MetricsPort:
         for name, _, value in [header.partition(b":") for header in headers]:
             scheme, _, token = value.strip().partition(b" ")
             if name.lower() == b"authorization" and scheme.lower() == b"bearer":
-                return any(hmac.compare_digest(token.strip(), one) for one in self._tokens.for_scrapers())
+                return any(
+                    hmac.compare_digest(token.strip(), valid_token) for valid_token in self._tokens.for_scrapers()
+                )
         return False
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
@@ -178,7 +187,7 @@ class MetricsPort:
 
 
 class _Request:
-    """Waits for the head of a request; see :class:`mrcore.net.greeting.Exchange`."""
+    """Buffers an HTTP request until its headers end. Implements :class:`mrcore.net.greeting.Exchange`."""
 
     def __init__(self) -> None:
         self._data = b""
@@ -192,7 +201,7 @@ class _Request:
         return Step(State.ACCEPTED, peer=_ANYBODY if end else None, rest=head)
 
     def handle_end(self) -> Step:
-        return Step(State.REFUSED, error=ProtocolError("it disconnected before completing its request"))
+        return Step(State.REFUSED, error=ProtocolError("the client disconnected before completing its request"))
 
     def handle_time(self, now_ns: int) -> Step:
-        return Step(State.REFUSED, error=AuthenticationError("it did not complete its request in time"))
+        return Step(State.REFUSED, error=AuthenticationError("the client did not complete its request in time"))

@@ -1,7 +1,7 @@
-"""Checks that others can fetch from a worker, before it gets any work: the coordinator connects to it as a reader does.
+"""Checks that a worker's data port is reachable before the worker gets tasks, by connecting as a reader would.
 
-A worker may say an address that leads nowhere, because it is behind a router, or because a firewall is in between. Then
-it could run tasks, and nobody would ever have their outputs. It is checked again when a reader does not reach it.
+A worker behind a router or firewall may advertise an unreachable address. It could run tasks, but their outputs could
+never be fetched. The port is checked again when a reader fails to reach it.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ ANSWER_S = 5.0
 
 
 class PortChecks:
-    """See the module. All calls are made on the thread of the loop, but the constructor's."""
+    """Probes workers' data ports on background threads. Its methods must be called on the event loop thread."""
 
     def __init__(self, loop: EventLoop) -> None:
         self._loop = loop
         self._tls = dialler_context()
-        self._reached: dict[str, tuple[str, ...]] = {}  # by worker, the addresses of which one has answered
-        self._doubted: set[tuple[str, ...]] = set()  # that are checked again just now
+        self._reached: dict[str, tuple[str, ...]] = {}  # each worker's addresses, if one of them responded
+        self._doubted: set[tuple[str, ...]] = set()  # addresses that are being checked again
 
     def check(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None:
-        """Calls ``then`` with the reason why nobody can fetch from a worker; empty: somebody can.
+        """Probes a worker's addresses, and calls ``then`` with "" if one is reachable, or else with an error message.
 
-        A worker that was reached before is not asked again.
+        A worker that was already reached at the same addresses is not probed again.
         """
         if not addresses or self._reached.get(worker) == addresses:
             then("")
@@ -54,31 +54,31 @@ class PortChecks:
                     self._loop.soon(lambda: self._note(worker, addresses, then))
                     return
                 reasons.append(f"{address}: {reason}")
-            how = "open that port, or name another address with --advertise"
-            self._loop.soon(lambda: then(f"nobody can fetch from this worker: {', '.join(reasons)}: {how}"))
+            remedy = "open that port, or name another address with --advertise"
+            self._loop.soon(lambda: then(f"this worker's data port is unreachable: {', '.join(reasons)}: {remedy}"))
 
         try:
             threading.Thread(target=run, name="mrcore-port-check", daemon=True).start()
-        except RuntimeError as error:  # there are too many
-            then(f"the coordinator cannot look whether anybody can fetch from this worker: {error}")
+        except RuntimeError as error:  # too many threads
+            then(f"the coordinator cannot check whether this worker's data port is reachable: {error}")
 
     def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
-        """Tells the coordinator if this process does not reach the holder of an output either, as a reader has said."""
-        found = coordinator.output(output) if reason is LossReason.UNREACHABLE else None
-        if found is None or not found.addresses or found.addresses in self._doubted:
+        """Probes the worker of an output that a reader could not reach, and confirms the loss if that fails too."""
+        location = coordinator.output(output) if reason is LossReason.UNREACHABLE else None
+        if location is None or not location.addresses or location.addresses in self._doubted:
             return
-        addresses = found.addresses
+        addresses = location.addresses
 
-        def tell(is_dark: bool) -> None:
+        def tell(is_unreachable: bool) -> None:
             self._doubted.remove(addresses)
-            if is_dark:
+            if is_unreachable:
                 coordinator.report_lost(output, reason, time.monotonic_ns(), is_sure=True)
 
         def run() -> None:
-            is_dark = all(why_unreachable(address, self._tls) for address in addresses)
-            self._loop.soon(lambda: tell(is_dark))
+            is_unreachable = all(why_unreachable(address, self._tls) for address in addresses)
+            self._loop.soon(lambda: tell(is_unreachable))
 
-        with contextlib.suppress(RuntimeError):  # there are too many threads; other readers will say the same
+        with contextlib.suppress(RuntimeError):  # too many threads; other readers will report it again
             threading.Thread(target=run, name="mrcore-port-check", daemon=True).start()
             self._doubted.add(addresses)
 
@@ -88,8 +88,8 @@ class PortChecks:
 
 
 def why_unreachable(address: str, tls: ssl.SSLContext) -> str:
-    """Returns why nobody answers at an address as a data port does; empty: one does. This may take long."""
-    is_late = False
+    """Connects to a data port, and returns the reason for failure, or "" on success. May block for seconds."""
+    timed_out = False
     try:
         with FetchConnection(address, "", bytes(KEY_BYTES), tls) as connection:
             alarm = threading.Timer(ANSWER_S, connection.interrupt)
@@ -97,10 +97,10 @@ def why_unreachable(address: str, tls: ssl.SSLContext) -> str:
                 alarm.start()
                 connection.dial()
             finally:
-                is_late = alarm.finished.is_set()
+                timed_out = alarm.finished.is_set()
                 alarm.cancel()
     except OSError as error:  # also if this process has too many open files
-        return "no answer" if is_late else (error.strerror or str(error)).lower()
-    except (MrcoreError, RuntimeError) as error:  # the latter: no thread for the alarm
+        return "no answer" if timed_out else (error.strerror or str(error)).lower()
+    except (MrcoreError, RuntimeError) as error:  # RuntimeError: the timer thread cannot be started
         return str(error)
     return ""

@@ -1,4 +1,4 @@
-"""How long the thread and the disk of one coordinator take. Coordinators that check each other differ in this."""
+"""Event loop and journal timings of one coordinator process. Unlike other metrics, they differ between replicas."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ BOUNDS = (0.0001, 0.0005, 0.002, 0.01, 0.05, 0.25, 1.0, 5.0)
 
 
 class ProcessTimes:
-    """Two histograms. All calls are made on the thread of the coordinator's loop."""
+    """Histograms of loop iteration and journal sync times. Used only on the coordinator's event loop thread."""
 
     def __init__(self) -> None:
         self._loop = Histogram("mrcore_loop_seconds", "Iterations of the coordinator's loop.", bounds=BOUNDS)
@@ -16,15 +16,15 @@ class ProcessTimes:
         self._is_used = False
 
     def on_round(self, took_ns: int) -> None:
-        """Counts a round of the loop."""
+        """Records the duration of one event loop iteration."""
         self._loop.observe(took_ns / 1e9)
         self._is_used = True
 
     def on_sync(self, took_ns: int) -> None:
-        """Counts a write of the journal; 0 stands for none."""
+        """Records the duration of a journal write. A duration of 0 means no write, and is ignored."""
         if took_ns:
             self._sync.observe(took_ns / 1e9)
 
     def text(self) -> str:
-        """Returns the metrics; none if the loop has no thread, as that of a replica's state machine."""
+        """Returns the histograms as Prometheus text, or nothing if the loop has no thread (as in a PBFT replica)."""
         return metrics_text([self._loop, self._sync] if self._is_used else [])

@@ -27,7 +27,7 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
     """Owns the state directory, the threads and the listener. After the constructor, all work runs on ``loop``.
 
     Args:
-        log_kind: the name of the log's folder in the state directory.
+        log_kind: the name of the log's subdirectory in the state directory.
         open_disk: opens the log, once the state directory is locked.
         assemble: creates the protocol's components from the opened log, while the event loop is paused.
 
@@ -55,8 +55,8 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
         except BaseException:
             self._state.release()
             raise
-        # a large blob can block its thread for seconds
         self.loop = EventLoop()
+        # Blob transfers have their own loop, because a large blob can block a thread for seconds.
         self._files = EventLoop()
         with self.loop.holding():  # peers may connect before all components exist
             assemble(disk)
@@ -67,7 +67,7 @@ class ReplicatedCoordinator(abc.ABC, Generic[D]):
 
     @abc.abstractmethod
     def _admit(self, known: Known) -> None:
-        """Takes an authenticated incoming connection."""
+        """Handles an authenticated incoming connection."""
 
     @abc.abstractmethod
     def _close_connections(self) -> None:

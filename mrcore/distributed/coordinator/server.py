@@ -1,14 +1,14 @@
-"""The coordinator of a cluster: one process with a state directory, which workers and drivers of many jobs connect to.
+"""The cluster coordinator: one process with a state directory, which serves the workers and drivers of many jobs.
 
-It drives :class:`mrcore.executors.coordinator.coordinator.Coordinator`, as the driver of a job on one machine does for
-its own processes. Users' code never runs here, and nothing is unpickled. The state directory belongs to one coordinator
-at a time, and is all that another one needs to go on::
+It runs :class:`mrcore.executors.coordinator.coordinator.Coordinator`, as the driver of a single-machine job does for
+its own processes. User code never runs here, and nothing is unpickled. The state directory belongs to one coordinator
+at a time, and is all that a successor needs to resume::
 
     lock            locked as long as the coordinator runs
-    journal/        what it has decided
-    blobs/          what drivers have sent for their tasks
-    secret          from which the keys of jobs are made
-    clock           a number that none of its stamps has reached
+    journal/        the coordinator's decisions
+    blobs/          the blobs that drivers have uploaded for their tasks
+    secret          the secret from which job keys are derived
+    clock           an upper bound on all timestamps issued so far
     certificate...  for TLS
 """
 
@@ -62,22 +62,25 @@ if TYPE_CHECKING:
 
 TICK_S = 0.25
 DRIVER_TIMEOUT_S = 600.0
-"""How long the job of a driver that is gone goes on."""
+"""How long a job keeps running after its driver has disconnected."""
 REFUSAL_S = 90.0
-"""How long a refusal is shown. A refused worker that lives tries again twice in that time."""
+"""How long a refusal is shown in the cluster status.
+
+A refused worker that is still running retries twice in that time.
+"""
 
 
 class ServerOptions(NamedTuple):
-    """How a coordinator is started.
+    """The startup options of a coordinator.
 
     Attributes:
-        folder: its state directory.
-        addresses: where it listens.
-        tokens: has those of workers and of drivers.
-        note: takes lines for the log.
-        scheduler: settings.
-        has_members: whether its workers gossip, and so it does, too.
-        advertised: where workers reach its data port, if not beside the addresses.
+        folder: the state directory.
+        addresses: where to listen.
+        tokens: supplies the tokens that authenticate workers and drivers.
+        note: writes a line to the log.
+        scheduler: the scheduler's settings.
+        has_members: whether the workers and the coordinator run gossip membership.
+        advertised: where workers reach the coordinator's data port, if not next to the listening addresses.
     """
 
     folder: bytes
@@ -90,24 +93,27 @@ class ServerOptions(NamedTuple):
 
 
 class ClusterServer:
-    """See the module. The constructor listens; after that, all happens on the thread of ``loop``.
+    """The coordinator's server, which connects workers and drivers to the scheduler and the journal.
+
+    The constructor starts listening. After that, all work runs on the thread of ``loop``.
 
     Args:
-        options: see there.
-        backend: has its log and its listener; None: in the directory that the options name.
-        machine: has its time and its loop; None: the one on which this process runs.
+        options: the startup options.
+        backend: provides the log and the listener. Defaults to the state directory named in the options.
+        machine: provides the clocks and the event loop. Defaults to the real environment of this process.
 
     Attributes:
-        addresses: where it listens.
-        backend: see above.
-        blobs: of all jobs.
-        public_host: the address by which other machines reach this one; empty until one has connected.
-        refusals: by worker, when it was last refused, and why.
-        finished: by step that is yet to be submitted, the attempts that count as committed from its start.
+        addresses: the listening addresses.
+        backend: the backend in use.
+        blobs: the blob store for all jobs.
+        ends: the latest connection of each worker, by worker name.
+        public_host: the address at which other machines reach this one, or empty until one has connected.
+        refusals: the time and reason of each worker's latest refusal.
+        finished: for each step not yet submitted, the attempts that count as committed when it starts.
 
     Raises:
-        UsageError: another coordinator has the state directory.
-        MrcoreError: the journal cannot be opened, or the system does not let it listen.
+        UsageError: another coordinator is using the state directory.
+        MrcoreError: the journal cannot be opened, or an address cannot be bound.
     """
 
     def __init__(
@@ -125,7 +131,7 @@ class ClusterServer:
         self.driver_sessions: dict[str, DriverSession] = {}
         self.snapshots = StepSnapshots(self.tell)
         self.metrics = ClusterMetrics(self)
-        self._leaving: dict[str, None] = {}  # jobs of which it is not written yet whether they wait for a driver
+        self._leaving: dict[str, None] = {}  # jobs whose change of detached state is not durable yet
         self._next_tick = 0.0
         self._note_end = options.note
         self._has_members = options.has_members
@@ -158,12 +164,12 @@ class ClusterServer:
         for job in self._ledger.jobs.values():
             if not job.outcome:
                 self._keep_blobs(job.name, job.payload)
-                # its driver may have died with the last coordinator
+                # The job's driver may have died together with the previous coordinator.
                 driver_session = self.driver_session(job_of_step(job.name))
                 driver_session.is_kept = driver_session.job in self._ledger.waiting
         self._journal = machine.open_journal(self.loop, self.coordinator.write, self._go_on)
         self.addresses: tuple[str, ...] = ()
-        with self.loop.holding():  # somebody may come at once
+        with self.loop.holding():  # a peer may connect before the constructor is done
             self.members = ClusterMembers(self, options.folder, options.tokens, secret, options.advertised)
             backend.listen(self.loop, self.admit)
             self.addresses = backend.addresses
@@ -174,40 +180,40 @@ class ClusterServer:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the coordinator works."""
+        """Whether the coordinator is running."""
         return self.loop.is_alive and not self._is_over
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
-        """Calls ``told`` with the metrics for Prometheus. Any thread may call this."""
+        """Passes the metrics in Prometheus text format to the callback. Safe to call from any thread."""
         self.loop.soon(lambda: told(self.metrics.text()))
 
     # ---- connections ----------------------------------------------------------------------------
 
     def admit(self, known: Known) -> None:
-        """Takes a connection of a worker or driver that has proved who it is."""
+        """Starts handling an authenticated connection from a worker or driver."""
         if not self.public_host and (public_host := public_host_of(known.connection)):
             self.public_host = public_host
-            for end in list(self.ends.values()):
-                end.refuse_loopback()
+            for worker in list(self.ends.values()):
+                worker.refuse_loopback()
         handler = WorkerEnd(self, known) if known.peer.role is Role.WORKER else DriverEnd(self, known)
         self.loop.watch(known.connection.fd, select.POLLIN, handler.stir)
         if known.rest:
             handler.take(known.rest)
 
     def driver_session(self, job: str) -> DriverSession:
-        """Returns the driver session of a job; makes it if there is none."""
+        """Returns the driver session of a job, creating it if necessary."""
         if job not in self.driver_sessions:
             self.driver_sessions[job] = DriverSession(job, self)
         return self.driver_sessions[job]
 
     def detach(self, job: str, *, is_detached: bool) -> None:
-        """Notes, also for later coordinators, whether a job waits for a driver as long as it takes."""
+        """Records in the journal whether a job is detached, and so waits for a driver indefinitely."""
         if is_detached != (job in self._ledger.waiting):
             self.coordinator.keep(DriverLeft(job, is_detached))
             self._leaving[job] = None
 
     def driver_left(self, job: str) -> None:
-        """Hears that later coordinators will know whether a job waits for a driver."""
+        """Records that a change to a job's detached state has become durable."""
         self._leaving.pop(job, None)
 
     def note(self, text: str) -> None:
@@ -215,7 +221,7 @@ class ClusterServer:
         self._note(text)
 
     def note_refusal(self, worker: str, reason: str) -> None:
-        """Logs why a worker is not admitted, and keeps that for those who look at the cluster."""
+        """Logs why a worker was refused, and saves the reason for the cluster status."""
         self._note(f"refused worker {worker}: {reason}")
         self.refusals = {**self.recent_refusals(), worker: (self.time.monotonic(), reason)}
 
@@ -224,10 +230,10 @@ class ClusterServer:
         oldest = self.time.monotonic() - REFUSAL_S
         return {worker: refusal for worker, refusal in self.refusals.items() if refusal[0] > oldest}
 
-    # ---- what the sessions of drivers ask -----------------------------------------------------------
+    # ---- calls from driver sessions -----------------------------------------------------------
 
     def submit(self, step: str, submission: Submission, payload: bytes) -> None:
-        """Submits a step. A known one begins no second time, but its driver is told what is known of it."""
+        """Submits a step. If it already exists, it is not restarted, and its driver receives a snapshot of it."""
         is_known = step in self._ledger.jobs
         if not is_known:
             check_tasks(submission, self.blobs.size)
@@ -239,19 +245,19 @@ class ClusterServer:
             self._waits.forget(step)
 
     def steps_of(self, job: str) -> dict[str, bool]:
-        """Returns the steps of a job that have not ended, and whether all their tasks are done."""
+        """Returns a map from each active step of a job to whether all its tasks are committed."""
         return {
-            name: all(attempt >= 0 for attempt in one.stages[-1].attempts)
-            for name, one in self._ledger.jobs.items()
-            if job_of_step(name) == job and not one.outcome
+            name: all(attempt >= 0 for attempt in step.stages[-1].attempts)
+            for name, step in self._ledger.jobs.items()
+            if job_of_step(name) == job and not step.outcome
         }
 
     def slots_for(self, build: str) -> int:
-        """Returns how many attempts can run at a time in workers of a build."""
+        """Returns the total number of slots on the workers that have the given build."""
         return self.coordinator.scheduler.slots(build)
 
     def end_step(self, step: str) -> None:
-        """Ends a step. Its workers forget its outputs."""
+        """Ends a step, which makes the workers discard its outputs."""
         self.coordinator.cancel(step, self.time.monotonic_ns())
 
     def end_steps(self, job: str) -> None:
@@ -260,18 +266,21 @@ class ClusterServer:
             self.end_step(step)
 
     def is_quiet(self, job: str) -> bool:
-        """Whether a driver can leave a job: it is written what becomes of that, and no worker runs an attempt of it."""
+        """Returns whether a driver may leave its job now.
+
+        The job's detached state must be durable, and unless the job is detached, none of its attempts may be running.
+        """
         if job in self._leaving:
             return False
         return job in self._ledger.waiting or not self.coordinator.scheduler.runs(lambda step: job_of_step(step) == job)
 
-    # ---- what the coordinator asks: see mrcore.executors.coordinator.dispatch.Jobs ----------------------------
+    # ---- callbacks: see mrcore.executors.coordinator.dispatch.Jobs ----------------------------
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
-        """Returns a task for a worker, as its driver has sent it.
+        """Returns the encoded task to send to a worker, as the driver uploaded it.
 
         Raises:
-            ProtocolError: what the driver has sent is not that, or the disk has lost it.
+            ProtocolError: the driver's upload is malformed, or is missing from the disk.
         """
         return self._task_source.task(job, self._ledger.jobs[job].payload, stage, task)
 
@@ -282,17 +291,17 @@ class ClusterServer:
         """Does nothing: each output is on the disk of a worker."""
 
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
-        """Tells the driver of a step how that has ended, and forgets its blobs."""
+        """Unpins the blobs of a step that has ended, and reports the outcome to its driver."""
         self.blobs.unpin(job)
         self._task_source.forget(job)
         self.tell(job, told.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Tells the driver of a step that no worker can go on with it."""
+        """Notifies the driver that no worker can continue its step."""
         self.tell(job, told.StepEnded(job, told.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
 
     def tell(self, step: str, message: told.ToDriver) -> None:
-        """Tells the driver of a step something, if the job is known."""
+        """Queues a message for the driver of a step, if its job has a session."""
         if (driver_session := self.driver_sessions.get(job_of_step(step))) is not None:
             driver_session.say(message)
 
@@ -300,30 +309,30 @@ class ClusterServer:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds until somebody needs a look."""
+        """The number of seconds until :meth:`work` must run again."""
         now_ns = self.time.monotonic_ns()
         quiet_s = self.coordinator.scheduler.quiet_s(now_ns, TICK_S)
-        if self.coordinator.has_work and not self._journal.is_writing:  # results linger
+        if self.coordinator.has_work and not self._journal.is_writing:  # results are held back for a group commit
             return max(0.0, min(quiet_s, (self._written_ns + self._linger_ns - now_ns) / 1e9))
         return quiet_s
 
     def work(self, now_ns: int) -> None:
-        """Lets time pass, and writes what has been decided."""
+        """Runs the periodic checks, writes pending decisions to the journal, and flushes messages to drivers."""
         if self._is_over:
             return
         if (now := self.time.monotonic()) >= self._next_tick:
             self._next_tick = now + TICK_S
             self.coordinator.tick(now_ns)
             if self._has_members:
-                with contained(self, "this look at members", lambda: None):
+                with contained(self, "the periodic membership check", lambda: None):
                     self.members.look()
-            with contained(self, "this look at datasets", lambda: None):
+            with contained(self, "the periodic dataset check", lambda: None):
                 self.datasets.look()
             self._clocks.look(clocks_of(self), now_ns)
             for driver_session in list(self.driver_sessions.values()):
                 with contained(self, f"job {driver_session.job}", functools.partial(self._give_up, driver_session)):
                     self._look_after(driver_session, now)
-            self._waits.look([name for name, one in self._ledger.jobs.items() if not one.outcome], now)
+            self._waits.look([name for name, step in self._ledger.jobs.items() if not step.outcome], now)
         elif not self.coordinator.scheduler.quiet_s(now_ns, TICK_S):
             self.coordinator.tick(now_ns)
         self._flush(now_ns)
@@ -334,6 +343,7 @@ class ClusterServer:
             driver_session.flush()
 
     def _look_after(self, driver_session: DriverSession, now: float) -> None:
+        """Sends a session's deferred replies, and removes its job if the driver has ended it or timed out."""
         driver_session.look_for_news()
         if driver_session.is_connected or driver_session.is_kept:
             return
@@ -343,13 +353,14 @@ class ClusterServer:
             self._give_up(driver_session)
 
     def _give_up(self, driver_session: DriverSession) -> None:
-        """Ends the steps of a job, and forgets it. If its driver is there, it connects again, and hears of that."""
+        """Ends a job's steps and closes its session. A driver that was connected finds out when it reconnects."""
         self.end_steps(driver_session.job)
         self.driver_sessions.pop(driver_session.job, None)
         with contextlib.suppress(OSError, MrcoreError):
             driver_session.close()
 
     def _flush(self, now_ns: int) -> None:
+        """Starts writing the next batch of records, and executes batches without records immediately."""
         self.coordinator.hasten(now_ns)
         while not self._journal.is_writing and (batch := self._take_batch(now_ns)) is not None:
             self.snapshots.take(self._ledger)
@@ -363,16 +374,19 @@ class ClusterServer:
             self.snapshots.show()
 
     def _carry_out(self, batch: Batch) -> None:
+        """Executes the actions of a durable batch, and sends the step snapshots that waited for it."""
         self.coordinator.carry_out(batch, self.time.monotonic_ns())
         self.snapshots.show()
 
     def _take_batch(self, now_ns: int) -> Batch | None:
+        """Returns the next batch, or None if there is none or it can wait for a group commit."""
         may_linger = now_ns < self._written_ns + self._linger_ns and not self.snapshots.are_wanted
         return None if may_linger and self.coordinator.can_linger else self.coordinator.take()
 
     def _go_on(self, batch: Batch, error: Exception | None) -> None:
+        """Executes a batch once it is durable, or stops the coordinator if the write failed."""
         if isinstance(error, DeposedError) or self._is_over:
-            self._is_over = True  # another one leads, and whoever knows that closes this one
+            self._is_over = True  # another coordinator leads, and this server's owner will close it
             return
         if error is not None:
             raise error
@@ -380,13 +394,13 @@ class ClusterServer:
         self._carry_out(batch)
 
     def leave(self, error: BaseException | None) -> None:
-        """Notes the error that ended the thread, if there was one."""
+        """Marks the coordinator as stopped when its loop ends, and logs the error, if any."""
         self._is_over = True
         if error is not None:
             self._note_end(f"the coordinator is stopping: {type(error).__name__}: {error}")
 
     def close(self) -> None:
-        """Ends the coordinator in order. Another one can go on with its state directory."""
+        """Shuts the coordinator down gracefully. A successor can resume from its state directory."""
 
         def stop() -> None:
             self._is_over = True

@@ -1,10 +1,10 @@
-"""The connections of a cluster's coordinator, whose other sides have proved who they are: workers and drivers.
+"""The coordinator's handlers for authenticated connections from workers and drivers.
 
-What a worker says is passed on when others can fetch from it, and no other worker has its name. Until then it is not
-registered.
+A worker is registered only once its data port is known to be reachable and no other worker has its name. Until then,
+its messages are buffered.
 
-In each round of the loop, a peer is heard for :data:`ROUND_S` at most. So one that talks without an end keeps nobody
-else waiting. Whatever goes wrong with what it says ends its own connection and no other.
+Each loop iteration reads from one peer for at most :data:`ROUND_S`, so a peer that floods the coordinator cannot starve
+the others. An error caused by a peer's messages closes only that peer's connection.
 """
 
 from __future__ import annotations
@@ -38,49 +38,49 @@ if TYPE_CHECKING:
 
 
 TWIN_S = 4.0
-"""A worker that was heard within this time lives: it sends a heartbeat every two seconds."""
+"""A worker counts as alive if it sent data within this time. Workers send a heartbeat every two seconds."""
 ROUND_S = 0.02
-"""Enough for all that an honest peer has said meanwhile."""
-_PIECE_BYTES = 4 << 10  # of a worker, before a look at the clock: it may be 200 messages
+"""The time limit for reading from one peer per loop iteration. It is enough to drain a well-behaved peer."""
+_PIECE_BYTES = 4 << 10  # bytes read from a worker between clock checks, which may be 200 messages
 WAITING_BYTES = 8 << 20
-"""A worker gets no further pieces of blobs while it has so much to take: it asks for them in 100 bytes each."""
+"""A worker is sent no more blob pieces while this many bytes are queued for it. A request is only 100 bytes."""
 ASKS_MAX = 64
-"""Pieces that it may ask for meanwhile. An honest worker asks for a few at a time."""
+"""The limit on a worker's unanswered piece requests. A well-behaved worker requests a few at a time."""
 
 
 class WorkerEnd:
-    """The connection of a worker.
+    """The coordinator's end of a worker's connection.
 
     Attributes:
-        addresses: of its data port, when it has said them.
-        host: its machine, as it says.
+        addresses: the addresses of the worker's data port, once it has registered them.
+        host: the host name that the worker reported.
     """
 
     def __init__(self, server: ClusterServer, known: Known) -> None:
         self._server = server
         self._connection = known.connection
         self._session: Session = server.coordinator.admit(known.connection, known.peer)
-        self._unread: bytes | None = b""  # what it has said before it was reached; None: it was
-        self._is_checked = False  # whether somebody looks if it can be reached
+        self._unread: bytes | None = b""  # bytes buffered during the admission check; None after it
+        self._is_checked = False  # whether the admission check has started
         self._frames = StampedFrames(server.clock, wire.FROM_WORKER_BYTES_MAX)
         self._heard = 0.0
-        self._asks: collections.deque[AskPiece] = collections.deque()  # that have no answer yet
+        self._asks: collections.deque[AskPiece] = collections.deque()  # unanswered piece requests
         self.addresses: tuple[str, ...] = ()
         self.host = ""
 
     @property
     def is_alive(self) -> bool:
-        """Whether the worker was heard just now."""
+        """Whether the connection is open and the worker has sent data recently."""
         return self._session.open and self._server.time.monotonic() - self._heard < TWIN_S
 
     @property
     def stamp(self) -> int:
-        """When the worker has written its last message."""
+        """The timestamp of the worker's latest message."""
         return self._session.stamp
 
     @property
     def offset(self) -> ClockOffset:
-        """By how much the clock of the worker is ahead."""
+        """How far the worker's clock is ahead of the coordinator's."""
         return self._session.offset
 
     def stir(self, mask: int) -> None:
@@ -100,7 +100,7 @@ class WorkerEnd:
                 self._server.coordinator.close(self._session, self._server.time.monotonic_ns(), is_broken=is_broken)
 
     def take(self, data: bytes) -> None:
-        """Takes bytes."""
+        """Passes bytes from the worker to the coordinator, or buffers them until the worker is admitted."""
         with self._contained():
             self._heard = self._server.time.monotonic()
             if self._unread is None:
@@ -112,41 +112,42 @@ class WorkerEnd:
         return contained(self._server, f"the connection of worker {self._session.worker}", self._leave)
 
     def ask(self, message: AskPiece) -> None:
-        """Answers with a piece of a blob, as soon as the worker has taken most of what was sent before.
+        """Queues a request for a blob piece, which is answered once the send buffer has drained enough.
 
         Raises:
-            ProtocolError: it asks for more and more, and takes little.
+            ProtocolError: the worker keeps requesting pieces without reading them.
         """
         self._asks.append(message)
         if len(self._asks) > ASKS_MAX:
-            raise ProtocolError("it asks for more than it takes")
+            raise ProtocolError("the worker requests file pieces faster than it reads them")
         self._give()
 
     def _give(self) -> None:
+        """Answers queued piece requests until the send buffer is full."""
         while self._asks and self._connection.waiting < WAITING_BYTES:
             piece = piece_of(self._server.blobs, self._asks.popleft())
             self._server.coordinator.say(self._session.worker, piece)
 
     def _leave(self) -> None:
-        """Ends the connection as if it had broken, because the worker may be sound and come back."""
+        """Closes the connection as if it had broken, because the worker may be healthy and reconnect."""
         self._server.coordinator.close(self._session, self._server.time.monotonic_ns(), is_broken=True)
 
     def _wait(self, data: bytes) -> None:
-        """Keeps what the worker says until somebody has reached it.
+        """Buffers bytes from a worker that is not admitted yet, and starts the check when it registers.
 
         Raises:
-            ProtocolError: it does not register first, or says too much meanwhile.
+            ProtocolError: the first message is not a registration, or the buffer limit is exceeded.
         """
         assert self._unread is not None
         self._unread += data
         if len(self._unread) > wire.FROM_WORKER_BYTES_MAX:
-            raise ProtocolError("it says too much before it is registered")
+            raise ProtocolError("the worker sent too much data before it was registered")
         if self._is_checked:
             return
         for payload in self._frames.feed(data):
             message = wire.FROM_WORKER.decode(payload)
             if not isinstance(message, wire.Register):
-                raise ProtocolError("it does not register first")
+                raise ProtocolError("the worker's first message is not a registration")
             self.addresses = message.addresses
             self.host = message.host
             self._is_checked = True
@@ -154,43 +155,51 @@ class WorkerEnd:
             return
 
     def _check(self) -> None:
-        """Admits the worker when others can fetch from it, unless another one uses a copy of its directory."""
-        twin = self._server.ends.get(self._session.worker)
-        if twin is not None and twin.is_alive and twin.addresses != self.addresses:
-            where = f" at {twin.addresses[0]}" if twin.addresses else ""
-            self._admit(f"a worker{where} has the same name: name a directory with --dir that is no copy")
+        """Starts the port check, unless the worker has a loopback address or the name of another live worker.
+
+        Two workers have the same name if one uses a copy of the other's directory.
+        """
+        existing = self._server.ends.get(self._session.worker)
+        if existing is not None and existing.is_alive and existing.addresses != self.addresses:
+            where = f" at {existing.addresses[0]}" if existing.addresses else ""
+            self._admit(
+                f"a worker{where} has the same name: use --dir to choose a directory that is not a copy of that "
+                "worker's"
+            )
         elif not self.refuse_loopback():
             self._server.ports.check(self._session.worker, self.addresses, self._admit)
 
     def refuse_loopback(self) -> bool:
-        """Ends the connection if readers on other machines would dial themselves; returns whether it has."""
+        """Refuses the worker if it has only loopback addresses in a multi-machine cluster. Returns True if so."""
         refusal = loopback_refusal(self._connection, self.addresses, self._server.public_host)
         if refusal is not None and self._session.open:
             self._refuse(refusal)
         return refusal is not None
 
-    def _admit(self, why_not: str) -> None:
-        """Passes on what the worker has said; or tells it why not, and ends the connection."""
+    def _admit(self, refusal_reason: str) -> None:
+        """Completes the admission check: registers the worker if the reason is empty, and refuses it otherwise."""
         with self._contained():
             if self._unread is not None and self._session.open and not self.refuse_loopback():
-                self._answer(self._unread, why_not)
+                self._answer(self._unread, refusal_reason)
 
     def _refuse(self, refusal: Refusal) -> None:
         self._unread = None
         self._server.note_refusal(self._session.worker, refusal.reason)
         goodbye = wire.Goodbye(0, clipped(refusal.reason, TEXT_MAX), refusal.public_host)
-        with contextlib.suppress(OSError):  # it has not waited for the answer
+        with contextlib.suppress(OSError):  # the worker has already disconnected
             self._connection.send(self._frames.encode(wire.FROM_COORDINATOR.encode(goodbye)))
         self._server.coordinator.close(self._session, self._server.time.monotonic_ns())
 
-    def _answer(self, data: bytes, why_not: str) -> None:
+    def _answer(self, data: bytes, refusal_reason: str) -> None:
+        """Refuses the worker if there is a reason. Otherwise registers it, and processes its buffered bytes."""
         now_ns = self._server.time.monotonic_ns()
         self._unread = None
-        if why_not:
-            self._refuse(Refusal(why_not))
+        if refusal_reason:
+            self._refuse(Refusal(refusal_reason))
         else:
             ends = self._server.ends
-            for name in [name for name, end in ends.items() if not end._session.open]:  # workers come and go for ever
+            # Drop closed connections, which would otherwise accumulate as workers come and go.
+            for name in [name for name, end in ends.items() if not end._session.open]:
                 del ends[name]
             ends[self._session.worker] = self
             self._server.refusals.pop(self._session.worker, None)
@@ -198,16 +207,16 @@ class WorkerEnd:
 
 
 def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES) -> Iterator[bytes]:
-    """Yields what has come on a connection, until there is nothing more or the round is over. No bytes are its end."""
-    end = time.monotonic() + ROUND_S
+    """Yields received bytes until none are available or :data:`ROUND_S` has passed. Empty bytes mean EOF."""
+    deadline = time.monotonic() + ROUND_S
     while (data := connection.receive(size_max)) is not None:
         yield data
-        if not data or time.monotonic() >= end:
+        if not data or time.monotonic() >= deadline:
             return
 
 
 class DriverEnd:
-    """The connection of a driver."""
+    """The coordinator's end of a driver's connection."""
 
     def __init__(self, server: ClusterServer, known: Known) -> None:
         self._server = server
@@ -227,7 +236,7 @@ class DriverEnd:
                 self._end()
 
     def take(self, data: bytes) -> None:
-        """Takes bytes; the first message says which job it is."""
+        """Handles bytes from the driver, and closes the connection on an error."""
         with contained(self._server, f"the connection of driver {self._who}", self._end):
             try:
                 self._take(data)
@@ -236,11 +245,12 @@ class DriverEnd:
                 self._end()
 
     def _take(self, data: bytes) -> None:
+        """Passes bytes to the job's session. The first message names the job and opens the session."""
         if self._driver_session is None:
             for payload in self._frames.feed(data):
                 message = FROM_DRIVER.decode(payload)
                 if not isinstance(message, told.OpenJob):
-                    raise ProtocolError("a driver does not open its job first")
+                    raise ProtocolError("the driver's first message does not open a job")
                 self._driver_session = self._server.driver_session(message.job)
                 self._driver_session.open(message, self._connection)
                 data = self._frames.take_rest()
@@ -249,7 +259,7 @@ class DriverEnd:
                 return
         if self._driver_session.serves(self._connection):
             self._driver_session.receive(data)
-        else:  # another driver has taken its place, and its words must not get between those of that one
+        else:  # another driver has taken over the job, and their bytes must not be interleaved
             self._end()
 
     def _end(self) -> None:

@@ -1,5 +1,6 @@
-"""What is in the state directory of a coordinator, and to whom it belongs; :mod:`mrcore.distributed.coordinator.server`
-says what the files are.
+"""Locks and opens a coordinator's state directory.
+
+:mod:`mrcore.distributed.coordinator.server` describes the files in it.
 """
 
 from __future__ import annotations
@@ -20,24 +21,24 @@ BLOB_BYTES_MAX = 10 << 30
 FILE = b"journal"
 RAFT = b"raft"
 PBFT = b"pbft"
-"""The folders of the three logs."""
+"""The subdirectory names of the three kinds of log."""
 
 _MARKS = {PBFT: (PBFT, b"seat"), RAFT: (RAFT, b"coordinators"), FILE: (FILE,)}
-"""The names in a state directory that tell which log it has."""
+"""The entries of a state directory that identify its kind of log."""
 
 
 class StateFolder:
-    """A state directory that belongs to this process until :meth:`release`. It is made if it is not there.
+    """A state directory, locked by this process until :meth:`release`. It is created if it does not exist.
 
     Args:
-        log: the folder of this coordinator's log.
-        note: takes lines for the log.
+        log: the subdirectory name of this coordinator's kind of log.
+        note: writes a diagnostic line.
 
     Attributes:
-        blobs: what drivers have sent for their tasks.
+        blobs: the blobs that drivers have uploaded for their tasks.
 
     Raises:
-        UsageError: another coordinator has it, or it has another log.
+        UsageError: another coordinator is using the directory, or it contains another kind of log.
     """
 
     def __init__(self, folder: bytes, log: bytes, note: Callable[[str], None]) -> None:
@@ -47,33 +48,33 @@ class StateFolder:
         self.blobs = BlobStore(own_folder(folder, b"blobs"), BLOB_BYTES_MAX)
 
     def release(self) -> None:
-        """Lets another coordinator have the directory."""
+        """Unlocks the directory, so that another coordinator can use it."""
         process_clock().release(self._clock_file)
         os.close(self._lock)
 
 
 def _lock_state(folder: bytes, log: bytes) -> int:
-    """Returns the descriptor that holds the lock of a state directory."""
-    found = _log_in(folder) or log
-    if found != log and (found, log) != (FILE, RAFT):  # a coordinator that was alone can found a group
-        option = f"--log {'file' if found == FILE else found.decode()}"
-        how = f"start it with {option}, or name another directory with --state"
-        raise UsageError(f"the state directory has another kind of log: {shown(folder)}: {how}")
+    """Checks a state directory's kind of log, locks the directory, and returns the lock's file descriptor."""
+    existing_log = _log_in(folder) or log
+    if existing_log != log and (existing_log, log) != (FILE, RAFT):  # a standalone coordinator can start a Raft group
+        option = f"--log {'file' if existing_log == FILE else existing_log.decode()}"
+        remedy = f"start it with {option}, or name another directory with --state"
+        raise UsageError(f"the state directory has another kind of log: {shown(folder)}: {remedy}")
     lock = lock_folder(folder)
     if lock is None:
-        how = "stop it first, or name another directory with --state"
-        raise UsageError(f"another coordinator is using the state directory {shown(folder)}: {how}")
+        remedy = "stop it first, or name another directory with --state"
+        raise UsageError(f"another coordinator is using the state directory {shown(folder)}: {remedy}")
     return lock
 
 
 def _log_in(folder: bytes) -> bytes:
-    """Returns which log a state directory has, or has had; empty: none."""
-    found = (log for log, names in _MARKS.items() for name in names if os.path.lexists(os.path.join(folder, name)))
-    return next(found, b"")
+    """Returns the kind of log that a state directory has or once had, or empty bytes for none."""
+    kinds = (log for log, names in _MARKS.items() for name in names if os.path.lexists(os.path.join(folder, name)))
+    return next(kinds, b"")
 
 
 def own_folder(state: bytes, name: bytes) -> bytes:
-    """Returns the path of a folder in a state directory; makes it if there is none."""
+    """Returns the path of a subdirectory of the state directory, creating it if necessary."""
     path = os.path.join(state, name)
     with writing(path):
         os.makedirs(path, 0o700, exist_ok=True)
@@ -81,7 +82,7 @@ def own_folder(state: bytes, name: bytes) -> bytes:
 
 
 def own_secret(folder: bytes) -> bytes:
-    """Returns the secret of a state directory; makes it if there is none."""
+    """Returns the secret stored in a state directory, generating it on first use."""
     path = os.path.join(folder, b"secret")
     if not os.path.exists(path):
         write_secret(path, os.urandom(32))

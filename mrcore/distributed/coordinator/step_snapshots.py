@@ -1,7 +1,8 @@
-"""Tells drivers what is known of their steps, when they have just submitted them, or have come back.
+"""Sends a driver a snapshot of a step's state after it submits the step or reconnects.
 
-A driver hears of each later record. So the snapshot of a step must have all records before a moment, and none behind
-it. That is easy when the next records are taken to be written: the ledger has then what will be durable afterwards.
+The driver then receives every later record, so the snapshot must contain exactly the records up to one point in the
+journal. It is therefore captured when a batch is taken for writing: at that moment the ledger holds exactly the state
+that will be durable after the write.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ class StepSnapshots:
     """The snapshots of steps that drivers wait for.
 
     Args:
-        tell: tells the driver of a step something.
+        tell: sends a message to the driver of a step.
     """
 
     def __init__(self, tell: Callable[[str, StepKnown], None]) -> None:
@@ -30,25 +31,25 @@ class StepSnapshots:
 
     @property
     def are_wanted(self) -> bool:
-        """Whether a driver waits."""
+        """Whether a requested snapshot has not been captured yet."""
         return bool(self._wanted)
 
     def want(self, step: str) -> None:
-        """Has the driver of a step told what is known of it."""
+        """Schedules a snapshot of the step for its driver."""
         self._wanted[step] = None
 
     def have(self, step: str) -> bool:
-        """Whether a record of a step that is durable now is in the picture that its driver gets."""
+        """Returns whether a snapshot of the step is pending. If so, it includes every record that is durable now."""
         return step in self._wanted or step in self._taken
 
     def take(self, ledger: Ledger) -> None:
-        """Takes the pictures that are wanted. All that the ledger has is durable when :meth:`show` is called next."""
+        """Captures the requested snapshots. The ledger's state must be durable before the next :meth:`show`."""
         self._taken |= {step: encode_ledger(ledger, step) for step in self._wanted}
         self._wanted.clear()
 
     def show(self) -> None:
-        """Tells drivers what was taken."""
-        taken = self._taken
+        """Sends the captured snapshots to their drivers."""
+        snapshots = self._taken
         self._taken = {}
-        for step, image in taken.items():
-            self._tell(step, StepKnown(step, image))
+        for step, snapshot in snapshots.items():
+            self._tell(step, StepKnown(step, snapshot))

@@ -1,6 +1,6 @@
-"""Notices steps that no worker can run, so that their drivers can say why nothing happens.
+"""Detects steps that no worker can run, so that their drivers can explain the stall to the user.
 
-A driver hears of it when its step has waited for :data:`PATIENCE_S`, and again only when the reason is another one.
+A driver is notified once its step has waited for :data:`PATIENCE_S`, and again only when the reason changes.
 """
 
 from __future__ import annotations
@@ -16,16 +16,18 @@ LOOK_S = 1.0
 
 
 class _Wait(NamedTuple):
+    """When a step began to wait, and the last reason that was reported to its driver."""
+
     since: float
     told: str
 
 
 class StepWaits:
-    """See the module.
+    """Tracks stalled steps and reports why they are waiting.
 
     Args:
-        why: returns why a step waits; empty: it does not.
-        tell: takes a step and its reason; an empty one when the step goes on.
+        why: returns the reason why a step is waiting, or "" if it is not.
+        tell: reports a step and its reason to the driver. The reason is "" when the step resumes.
     """
 
     def __init__(self, why: Callable[[str], str], tell: Callable[[str, str], None]) -> None:
@@ -35,19 +37,20 @@ class StepWaits:
         self._next_look = 0.0
 
     def look(self, steps: Iterable[str], now: float) -> None:
-        """Looks at all running steps, once a second."""
+        """Checks the given running steps for stalls, at most once a second."""
         if now >= self._next_look:
             self._next_look = now + LOOK_S
-            before = self._waits
+            previous_waits = self._waits
             self._waits = {}
             for step in steps:
-                self._look_at(step, before.get(step) or _Wait(now, ""), now)
+                self._look_at(step, previous_waits.get(step) or _Wait(now, ""), now)
 
     def forget(self, step: str) -> None:
-        """Begins anew with a step, because another driver may have submitted it again."""
+        """Resets the tracking of a step, because a new driver may have resubmitted it."""
         self._waits.pop(step, None)
 
     def _look_at(self, step: str, wait: _Wait, now: float) -> None:
+        """Notifies the driver if the step has resumed, or has waited long enough for an unreported reason."""
         reason = self._why(step)
         if reason != wait.told and (not reason or now - wait.since >= PATIENCE_S):
             self._tell(step, reason)
