@@ -232,7 +232,7 @@ class DriverSession:
         remaining = len(blobs)
 
         # This callback may live for a long time, so it must not capture the submission.
-        def told(error: MrcoreError | None) -> None:
+        def on_blob_done(error: MrcoreError | None) -> None:
             nonlocal remaining
             remaining -= 1
             if not self._is_gathering(step, number):
@@ -247,7 +247,7 @@ class DriverSession:
                 self._submit(step, self._gathering[step].submission)
 
         for blob in blobs:
-            self._puller.want(blob.name, blob.size, told)
+            self._puller.want(blob.name, blob.size, on_blob_done)
         if not blobs:
             submit()
 

@@ -69,14 +69,14 @@ class PortChecks:
             return
         addresses = location.addresses
 
-        def tell(is_unreachable: bool) -> None:
+        def report(is_unreachable: bool) -> None:
             self._doubted.remove(addresses)
             if is_unreachable:
                 coordinator.report_lost(output, reason, time.monotonic_ns(), is_sure=True)
 
         def run() -> None:
             is_unreachable = all(why_unreachable(address, self._tls) for address in addresses)
-            self._loop.soon(lambda: tell(is_unreachable))
+            self._loop.soon(lambda: report(is_unreachable))
 
         with contextlib.suppress(RuntimeError):  # too many threads; other readers will report it again
             threading.Thread(target=run, name="mrcore-port-check", daemon=True).start()

@@ -44,7 +44,7 @@ from mrcore.executors.coordinator.replicated_log import DeposedError
 from mrcore.executors.coordinator.settings import Settings
 from mrcore.scheduler.config import SchedulerConfig
 from mrcore.scheduler.records import AttemptCommitted, DriverLeft
-from mrcore.wire import driver_messages as told
+from mrcore.wire import driver_messages as driver_wire
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.greetings import Role
 
@@ -159,7 +159,7 @@ class ClusterServer:
         self.datasets = DatasetCatalog(self.coordinator, self.ends, secret, self._note, self.time)
         self._waits = StepWaits(
             self.coordinator.scheduler.why_waiting,
-            lambda step, reason: self.tell(step, told.JobWaits(step, clipped(reason, TEXT_MAX))),
+            lambda step, reason: self.tell(step, driver_wire.JobWaits(step, clipped(reason, TEXT_MAX))),
         )
         for job in self._ledger.jobs.values():
             if not job.outcome:
@@ -294,13 +294,13 @@ class ClusterServer:
         """Unpins the blobs of a step that has ended, and reports the outcome to its driver."""
         self.blobs.unpin(job)
         self._task_source.forget(job)
-        self.tell(job, told.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
+        self.tell(job, driver_wire.StepEnded(job, outcome, clipped(error, TEXT_MAX), attempt))
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
         """Notifies the driver that no worker can continue its step."""
-        self.tell(job, told.StepEnded(job, told.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
+        self.tell(job, driver_wire.StepEnded(job, driver_wire.INTERRUPTED, clipped(error, TEXT_MAX), attempt))
 
-    def tell(self, step: str, message: told.ToDriver) -> None:
+    def tell(self, step: str, message: driver_wire.ToDriver) -> None:
         """Queues a message for the driver of a step, if its job has a session."""
         if (driver_session := self.driver_sessions.get(job_of_step(step))) is not None:
             driver_session.say(message)

@@ -19,7 +19,7 @@ from mrcore.distributed.coordinator.loopback_workers import Refusal, loopback_re
 from mrcore.errors import AuthenticationError, ProtocolError
 from mrcore.net.tcp import RECEIVE_BYTES, End
 from mrcore.wire import cluster_messages as wire
-from mrcore.wire import driver_messages as told
+from mrcore.wire import driver_messages as driver_wire
 from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 from mrcore.wire.driver_messages import FROM_DRIVER, FROM_DRIVER_BYTES_MAX
 from mrcore.wire.stamped_frames import StampedFrames
@@ -249,7 +249,7 @@ class DriverEnd:
         if self._driver_session is None:
             for payload in self._frames.feed(data):
                 message = FROM_DRIVER.decode(payload)
-                if not isinstance(message, told.OpenJob):
+                if not isinstance(message, driver_wire.OpenJob):
                     raise ProtocolError("the driver's first message does not open a job")
                 self._driver_session = self._server.driver_session(message.job)
                 self._driver_session.open(message, self._connection)
