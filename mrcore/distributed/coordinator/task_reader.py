@@ -1,4 +1,4 @@
-"""Gives a coordinator the tasks of the steps that run, one after the other, as their drivers have sent them."""
+"""Reads individual tasks of running steps from the blobs that their drivers uploaded."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ if TYPE_CHECKING:
 
 
 class TaskReader:
-    """Reads tasks from blobs. A step's blobs are mapped when its first task is asked for.
+    """Reads tasks from blobs. A step's blobs are memory-mapped when its first task is requested.
 
     Args:
-        blobs: has them.
+        blobs: the store that contains the task blobs.
     """
 
     def __init__(self, blobs: BlobStore) -> None:
@@ -24,13 +24,13 @@ class TaskReader:
         self._mapped_blobs: dict[str, list[mmap.mmap | bytes]] = {}  # by step, for each stage
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes:
-        """Returns a task for a worker.
+        """Returns the encoded task to send to a worker.
 
         Args:
-            payload: of the step, as the journal has it.
+            payload: the step's payload from the journal, which names its task blobs.
 
         Raises:
-            ProtocolError: what the driver has sent is not that, or the disk has lost it.
+            ProtocolError: the driver's upload is malformed, or is missing from the disk.
         """
         from mrcore.distributed.sent_tasks import read_task
 
@@ -40,7 +40,7 @@ class TaskReader:
             return read_task(self._mapped_blobs[step][stage], number)
         except KeyError:
             raise ProtocolError(f"the tasks of step {step} are gone: run the job again") from None
-        except (MrcoreError, IndexError, ValueError) as error:  # the latter: the disk has lost all bytes of a blob
+        except (MrcoreError, IndexError, ValueError) as error:  # ValueError: the blob's file is empty
             raise ProtocolError(str(error)) from error
 
     def forget(self, step: str) -> None:

@@ -1,8 +1,8 @@
-"""A cluster for one job, made of the workers of another engine: its coordinator is in this process.
+"""A temporary cluster for one job on the workers of Dask or Ray, with its coordinator in the driver's process.
 
-One thread has the connection to the engine, and a relay for each node. The coordinator is the same as that of
-``mrcore coordinator``, with a state directory that goes when the job ends. It listens only to this machine, and
-connects to the workers itself. The tokens are new for each run of a job.
+One thread holds the connection to the engine and runs a relay for each node. The coordinator is the same as in ``mrcore
+coordinator``, with a state directory that is deleted when the job ends. It listens only on loopback, and dials the
+workers itself. Each run of a job gets new tokens.
 """
 
 from __future__ import annotations
@@ -39,17 +39,17 @@ _CLOSE_S = 15.0
 
 
 class ForeignCluster:
-    """See the module; a context manager.
+    """A context manager that runs a coordinator in this process and an mrcore worker on each Dask or Ray node.
 
     Args:
-        pool: the engine's workers; it belongs to this object from now on.
-        tmp: a folder for the state directory.
-        handover: None if the job cannot be resumed.
-        is_kept: whether it can be resumed after an error of some type.
+        pool: the engine's workers. This object takes ownership of the pool.
+        tmp: the directory in which the state directory is created.
+        handover: identifies the run of a resumable job, or None if the job cannot be resumed.
+        is_kept: returns whether the job can be resumed after an exception of the given type.
 
     Attributes:
-        cluster: how a driver reaches the coordinator.
-        notes: what the user should be told, once each.
+        cluster: the connection settings with which a driver reaches the coordinator.
+        notes: messages for the user, without duplicates.
     """
 
     def __init__(
@@ -68,7 +68,7 @@ class ForeignCluster:
         self._ready: queue.SimpleQueue[MrcoreError | None] = queue.SimpleQueue()
         self._error: MrcoreError | None = None
         self.notes: list[str] = []
-        self._told = 0  # how many of them
+        self._told = 0  # the number of notes already shown
         self._driver: Driver
         self._is_over = False
         self._cancel: Callable[[], object] = lambda: None
@@ -83,15 +83,16 @@ class ForeignCluster:
             listening = (Address("127.0.0.1", 0),)
             server = ClusterServer(ServerOptions(state, listening, source, lambda text: None))
             stack.callback(server.close)
-            if self._handover is not None and self._handover.run:  # attempts get other numbers than in earlier runs
+            # Start a new incarnation, so that attempt numbers differ from those of earlier runs.
+            if self._handover is not None and self._handover.run:
                 life = LifeBegan(self._handover.run + 1)
                 server.loop.call(lambda: server.coordinator.scheduler.ledger.apply(life))
             detours = dict[str, str]()
             addresses = parse_addresses(server.addresses[0], 0)
             self.cluster = Cluster(link_to_leader(addresses, source), dialler_context(), detours=detours)
-            text = Secret(read_secret(tokens).decode())
+            token_text = Secret(read_secret(tokens).decode())
             self._driver = Driver(
-                self._pool, server, source, text, detours, self._note, self._handover, threading.Event()
+                self._pool, server, source, token_text, detours, self._note, self._handover, threading.Event()
             )
             thread = threading.Thread(target=self._run, name="mrcore-engine", daemon=True)
             thread.start()
@@ -103,13 +104,17 @@ class ForeignCluster:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
-        is_fenced = isinstance(error, MrcoreError) and error._is_fenced  # its successor may not be on the nodes yet
+        # The run that fenced this one may not have reached the nodes yet, so keep the workers for it.
+        is_fenced = isinstance(error, MrcoreError) and error._is_fenced
         if kind is None or not (is_fenced or self._is_kept(kind)):
             self._driver.is_final.set()
         self._stack.close()
 
     def _wait_until_ready(self) -> MrcoreError | None:
-        """Returns the error of the start, if any. No executor shows notes yet, so this prints those of a long wait."""
+        """Waits for startup to finish, and returns its error, if any.
+
+        During a long wait it prints the notes itself, because no executor exists yet to show them.
+        """
         while True:
             try:
                 return self._ready.get(timeout=NOTE_S + 1)
@@ -118,17 +123,17 @@ class ForeignCluster:
                     note(text)
 
     def take_notes(self) -> list[str]:
-        """Returns the notes that the user has not been told yet."""
-        untold = self.notes[self._told :]
-        self._told += len(untold)
-        return untold
+        """Returns the notes that were added since the last call."""
+        new_notes = self.notes[self._told :]
+        self._told += len(new_notes)
+        return new_notes
 
     def _note(self, text: str) -> None:
         if text not in self.notes:
             self.notes.append(text)
 
     def check(self) -> None:
-        """Raises the error that keeps the job from going on, if there is one."""
+        """Raises the error that stopped the engine's thread, if there is one."""
         if self._error is not None:
             raise self._error
 
@@ -144,6 +149,7 @@ class ForeignCluster:
             self._ready.put(self._error)
 
     async def _serve(self) -> None:
+        """Starts workers on the engine's nodes, signals readiness, and supervises them until cancelled."""
         loop = asyncio.get_running_loop()
         task = asyncio.current_task()
         nodes = Nodes(self._driver)
@@ -159,7 +165,7 @@ class ForeignCluster:
             await nodes.close()
 
     def _stop(self) -> None:
-        """Ends the thread from another one, whatever it does."""
+        """Cancels the engine's thread from another thread, whatever state it is in."""
         self._is_over = True
-        with contextlib.suppress(RuntimeError):  # it has ended already
+        with contextlib.suppress(RuntimeError):  # its event loop is already closed
             self._cancel()

@@ -1,7 +1,7 @@
-"""The workers of a Dask cluster: they give slots, and each has a process of ours beside it while a job runs.
+"""The adapter for Dask. Each Dask worker provides slots, and hosts an mrcore worker process during a job.
 
-All goes through Dask's scheduler, so this machine need only reach that one. The only module that imports
-``distributed``, and only when a job wants it.
+All calls go through Dask's scheduler, so the driver needs to reach only the scheduler. This is the only module that
+imports ``distributed``, and it does so lazily.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
     from distributed import Worker
 
 CONNECT_S = 10
-_SPARE_S = 70  # so that the job's own limit, with its message, comes before that of Dask
+_SPARE_S = 70  # added to Dask's timeout, so that the job's own timeout and message come first
 _STAY_LOOK_S = 0.2
-# Raises ImportError where mrcore is missing. A function of ours would fail to unpickle, with a bare Exception.
+# Raises ImportError where mrcore is missing. An mrcore function would instead fail to unpickle, with a bare Exception.
 _IMPORT_CHECK = pkgutil.resolve_name, "mrcore:__name__"
 
 
 def _add_end(worker: Worker, job: str) -> Any:
-    """Puts our end of a job into a worker of Dask, which ends it when that worker closes."""
+    """Installs the job's :class:`NodeEnd` as a plugin of a Dask worker, which stops it when the worker closes."""
     from distributed import WorkerPlugin
 
     class Plugin(WorkerPlugin):  # type: ignore[misc]
@@ -48,7 +48,7 @@ def _add_end(worker: Worker, job: str) -> Any:
 
 
 async def _call(job: str, method: str, *arguments: object, dask_worker: Worker) -> bytes:
-    """Runs in a worker of Dask, beside its tasks."""
+    """Calls a method of the job's :class:`NodeEnd`. Runs on a Dask worker's event loop, without taking a slot."""
     if method == "stop":
         if job in dask_worker.plugins:
             await dask_worker.plugin_remove(name=job)
@@ -62,9 +62,9 @@ async def _call(job: str, method: str, *arguments: object, dask_worker: Worker) 
 
 
 def _stay(job: str) -> None:
-    """A task that runs, without a slot, as long as the job has our worker beside this one of Dask.
+    """Runs as a Dask task, without a slot, for as long as this Dask worker hosts the job's mrcore worker.
 
-    An adaptive cluster retires workers without tasks. It cannot know of the outputs that ours holds.
+    An adaptive cluster retires workers that have no tasks, and does not know that the mrcore worker holds outputs.
     """
     from distributed import Status, get_worker, secede
 
@@ -75,11 +75,12 @@ def _stay(job: str) -> None:
 
 
 class DaskPool:
-    """See :class:`mrcore.distributed.dask_ray.pool.ForeignPool`.
+    """Implements :class:`mrcore.distributed.dask_ray.pool.ForeignPool` for Dask.
 
     Args:
-        address: of Dask's scheduler.
-        client: of the program, for its TLS settings. It belongs to another event loop, and is never called.
+        address: the address of Dask's scheduler.
+        client: the user's client, used only for its TLS settings. It belongs to another event loop, so it is never
+            called.
 
     Raises:
         ImportError: Dask is not installed.
@@ -90,23 +91,24 @@ class DaskPool:
 
         self._dask: Any = distributed
         self.title = f"Dask at {address}"
-        self.outlives_driver = True  # a worker's plugin does so in any case
+        self.outlives_driver = True  # a worker plugin always outlives the driver
         self._address = address
         self._security = self._current_security() if client is None else client.security
         self._job = f"mrcore-{uuid.uuid4().hex}"
         self._client: Any = None
-        self._stays: dict[str, Any] = {}  # by node, the future of _stay
-        self._waiting: list[Any] = []  # futures that stand for tasks without a slot
+        self._stays: dict[str, Any] = {}  # the future of each node's ``_stay`` task
+        self._waiting: list[Any] = []  # placeholder futures for tasks that have no slot
         self._numbers = itertools.count()
 
     def _current_security(self) -> Any:
-        """Returns the TLS settings of the program's current client; None: those of Dask's configuration apply."""
+        """Returns the TLS settings of the user's current client, or None to use Dask's configuration."""
         try:
             client = self._dask.Client.current()
         except ValueError:
             return None
         address = "" if client.scheduler is None else client.scheduler.address
-        # One scheduler has several names, and without any keys the connection would fail anyway.
+        # The addresses may be different names for one scheduler. Without configured keys the connection would fail
+        # anyway, so try the client's.
         lacks_keys = self._address.startswith("tls://") and not self._dask.Security().tls_ca_file
         has_loader = importlib.import_module("dask").config.get("distributed.client.security-loader", None)
         return client.security if address == self._address or (lacks_keys and not has_loader) else None
@@ -117,7 +119,7 @@ class DaskPool:
             self._client = self._dask.Client(
                 self._address,
                 asynchronous=True,
-                timeout=worker_wait_s() + _SPARE_S,  # also of later connections, which must outlast a pause
+                timeout=worker_wait_s() + _SPARE_S,  # also applies to later connections, which must survive a pause
                 name="mrcore",
                 security=self._security,
                 set_as_default=False,  # the program's own computations keep their client
@@ -132,14 +134,14 @@ class DaskPool:
 
     async def nodes(self) -> Mapping[str, Node]:
         """Asks the scheduler for its workers."""
-        known = await self._client.scheduler.identity()
+        identity = await self._client.scheduler.identity()
         return {
             address: Node(worker["host"], worker["nthreads"], worker["memory_limit"] or 0)
-            for address, worker in known["workers"].items()
+            for address, worker in identity["workers"].items()
         }
 
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
-        """Runs beside the tasks of a worker."""
+        """Calls a method of a node's :class:`NodeEnd` without taking a slot, and returns its result."""
         if method == "build":
             await self._client.run(*_IMPORT_CHECK, workers=[node])
             return str((await self._client.run(own_build, workers=[node]))[node]).encode()
@@ -153,25 +155,25 @@ class DaskPool:
         return result
 
     async def hold(self, node: str, name: str, folder: bytes) -> None:
-        """Submits a task that only this worker may run."""
+        """Runs a slot-holding task on the given Dask worker, and waits for it to end."""
         future = self._client.submit(
             hold_slot, folder, key=name, workers=[node], allow_other_workers=False, pure=False, retries=0
         )
         try:
             await future.exception()  # distributed.wait() needs a default client
             if future.status == "error":
-                await self._client.run_on_scheduler(*_IMPORT_CHECK)  # which unpickles tasks too
+                await self._client.run_on_scheduler(*_IMPORT_CHECK)  # the scheduler unpickles tasks too
             if future.status != "finished":
                 raise ConnectionError(f"{self.title} stopped a task")
         except ImportError as error:
             raise UsageError(f"{self.title} cannot import mrcore on its scheduler: {error}: install it there") from None
         finally:
-            future.release()  # which cancels the task, and does not wait for a silent scheduler
+            future.release()  # cancels the task without waiting for an unresponsive scheduler
 
     async def want(self, tasks: int) -> None:
-        """Keeps so many tasks in the scheduler that no worker may run.
+        """Keeps the given number of unrunnable placeholder tasks in the scheduler, to show demand to an autoscaler.
 
-        Their keys begin like those of the tasks that hold slots, so Dask expects them to take as long.
+        Their keys have the same prefix as the slot-holding tasks, so Dask expects them to take equally long.
         """
         for future in self._waiting[tasks:]:
             future.release()
@@ -182,7 +184,7 @@ class DaskPool:
             self._waiting += self._client.map(int, numbers, key=keys, workers=[self._job], pure=False)
 
     async def close(self) -> None:
-        """Closes the connection. With it, the scheduler forgets all tasks."""
+        """Closes the connection, which makes the scheduler drop all of the job's tasks."""
         if self._client is not None:
             with contextlib.suppress(OSError):
                 await self._client.close()

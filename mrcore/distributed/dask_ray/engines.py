@@ -1,4 +1,4 @@
-"""The other engines that can run jobs. Each needs an extra of its own, which is imported only here."""
+"""Selects the adapter for Dask or Ray. Each needs its own optional dependency, which is loaded only from here."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def pool_of(place: EnginePlace) -> ForeignPool:
-    """Returns the workers of an engine. Nobody has connected to it yet.
+    """Returns the worker pool of the chosen engine, not yet connected.
 
     Raises:
         UsageError: the engine is not installed on this machine.

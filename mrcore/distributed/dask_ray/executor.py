@@ -1,4 +1,4 @@
-"""The executor of jobs on another engine: that of a cluster, which also looks whether the engine is still there."""
+"""The executor for jobs on Dask or Ray."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 class ForeignExecutor(ClusterExecutor):
-    """See :class:`mrcore.executors.base.Executor`.
+    """A cluster executor that also reports the errors and notes of the Dask or Ray cluster under it.
 
     Args:
-        engine: has begun, and outlives this object.
+        engine: a started cluster, which must outlive this object.
         place, retries, record: see :class:`mrcore.distributed.driver.executor.ClusterExecutor`.
-        task: what an attempt takes.
+        task: the resources that each attempt needs.
     """
 
     def __init__(

@@ -1,9 +1,9 @@
-"""The process on a node of another engine that runs attempts: our own worker, to which the driver connects.
+"""The mrcore worker process on a Dask or Ray node. It runs attempts, and the driver connects to it.
 
-:class:`mrcore.distributed.dask_ray.node_end.NodeEnd` starts it, in a process of the engine, and has the other end of a
-socket. The plan comes through that, and names of tasks that the engine is to run go back. When it ends, so does this
-process, with all its children and files. It also ends when its driver has been gone for too long, and when the worker
-of a later run has taken its outputs.
+:class:`mrcore.distributed.dask_ray.node_end.NodeEnd` starts it from a process of the engine, and talks to it over a
+socket pair. The agent receives its configuration on that socket, and sends back the names of the tasks that the engine
+should run. When the socket closes, the agent stops its children, deletes its files and exits. It also exits when its
+driver has been disconnected for too long, or when the worker of a later run has taken its outputs.
 """
 
 from __future__ import annotations
@@ -51,16 +51,17 @@ _LOOK_S = 0.25
 
 
 class AgentPlan(msgspec.Struct, frozen=True):
-    """How to start the process: the first line that it hears, as JSON.
+    """The agent's configuration, which it receives as one line of JSON at startup.
 
     Attributes:
-        tmp: a folder for its own one.
-        host: the address of this node for others.
-        slots: how many attempts run at a time.
-        memory_bytes: what these may hold together.
-        tokens: as in a coordinator's file; the driver has the same.
-        silence_s, keep_s: how long it lives without its driver; the latter once its log has a finished attempt.
-        handover: None if the job cannot be resumed.
+        tmp: the directory in which the agent creates its working directory.
+        host: the address at which other nodes reach this one.
+        slots: the number of concurrent attempts.
+        memory_bytes: the memory budget of all attempts together.
+        tokens: the contents of a coordinator's token file, shared with the driver.
+        silence_s, keep_s: how long the agent survives without its driver. ``keep_s`` applies once its log has a
+            finished attempt.
+        handover: identifies the run of a resumable job, or None if the job cannot be resumed.
     """
 
     tmp: str
@@ -74,16 +75,16 @@ class AgentPlan(msgspec.Struct, frozen=True):
 
 
 class Greeting(msgspec.Struct, frozen=True):
-    """The first line that the process says, as JSON.
+    """The agent's startup report, which it sends as its first line of JSON.
 
     Attributes:
-        name: of the worker.
-        folder: its own, where tasks of the engine connect.
-        data_port: where it gives outputs.
-        port: where it waits for the driver.
-        error: why it has ended already; empty: it has not.
-        log: the path of its log of finished attempts, if it has one.
-        is_superseded: it has ended, because a later run of the job has this node.
+        name: the worker's name.
+        folder: the worker's directory, which contains the socket that the engine's tasks connect to.
+        data_port: the port that serves outputs.
+        port: the port that accepts the driver's connection.
+        error: why the worker failed to start, or empty on success.
+        log: the path of the log of finished attempts, if there is one.
+        is_superseded: whether startup failed because a later run of the job is using this node.
     """
 
     name: str = ""
@@ -96,7 +97,7 @@ class Greeting(msgspec.Struct, frozen=True):
 
 
 class _DriversPort(Listener):
-    """Stands in for what dials a coordinator: here, the driver dials, again after each break."""
+    """A listener that replaces a worker's dialler, because here the driver connects and reconnects to the worker."""
 
     def __init__(self, loop: EventLoop, address: Address, folder: bytes, connected: Callable[[Known], None]) -> None:
         self._connected = connected
@@ -123,14 +124,14 @@ class _DriversPort(Listener):
         """Does nothing: there is one coordinator."""
 
     def again(self, least_s: float = 0.0) -> None:
-        """Does nothing: it listens all the time."""
+        """Does nothing, because the port is always listening."""
 
 
 class _EngineEnd:
-    """Our end of the connection to the engine's process.
+    """The agent's end of the socket to the engine's process.
 
     Attributes:
-        has_ended: set when that process has ended, or has closed the connection.
+        has_ended: set when that process exits or closes the socket.
     """
 
     def __init__(self, link: socket.socket, loop: EventLoop) -> None:
@@ -146,10 +147,11 @@ class _EngineEnd:
         self._loop.soon(lambda: self._send(data + b"\n"))
 
     def _send(self, data: bytes) -> None:
-        with contextlib.suppress(OSError):  # `_stir` notices the end
+        with contextlib.suppress(OSError):  # ``_stir`` detects the closed socket
             self._connection.send(data)
 
     def _stir(self, mask: int) -> None:
+        """Flushes pending output, and sets ``has_ended`` at EOF."""
         if mask & select.POLLOUT:
             self._connection.go_on()
         if mask & ~select.POLLOUT and self._connection.receive() == b"":
@@ -160,20 +162,23 @@ class _EngineEnd:
 def _start(
     plan: AgentPlan, folder: bytes, engine: _EngineEnd, note: Callable[[str], None], log: AttemptLog | None
 ) -> tuple[RunningWorker, SlotGate]:
-    """Starts the worker, and greets. ``note`` hears what would be in a worker's log."""
+    """Starts the worker, inherits earlier outputs, and sends the greeting. Returns the worker and its slot gate.
+
+    ``note`` receives the worker's log lines.
+    """
     claimed = claim(folder, note)
     endpoint = resolve(Address(plan.host, 0))[0]
     write_secret(os.path.join(folder, b"token"), plan.tokens.encode())
-    everywhere = "::" if endpoint.family == socket.AF_INET6 else "0.0.0.0"
-    host = endpoint.place[0] if endpoint.is_loopback else everywhere
-    first = chosen_data_port()  # each job and each worker of the engine has an agent, so ports may be in use
-    server, data_port = open_data_port(folder, endpoint.family, host, first or DATA_PORT, or_next=True)
+    wildcard = "::" if endpoint.family == socket.AF_INET6 else "0.0.0.0"
+    host = endpoint.place[0] if endpoint.is_loopback else wildcard
+    first_port = chosen_data_port()  # each job and each worker of the engine has an agent, so ports may be in use
+    server, data_port = open_data_port(folder, endpoint.family, host, first_port or DATA_PORT, or_next=True)
     ports = list[_DriversPort]()
     gates = list[SlotGate]()
 
     def make_link(loop: EventLoop, facts: Facts, owner: LinkOwner) -> SlotGate:
         def dial(connected: Callable[[Known], None], fail: Callable[[MrcoreError], None]) -> _DriversPort:
-            ports.append(_DriversPort(loop, Address(host, first or 0), folder, connected))
+            ports.append(_DriversPort(loop, Address(host, first_port or 0), folder, connected))
             return ports[0]
 
         gates.append(SlotGate(loop, facts, owner, dial, folder, engine.say, log))
@@ -215,13 +220,13 @@ def main(descriptor: int) -> None:
             driver_seen = time.monotonic()
             while not engine.has_ended.wait(_LOOK_S) and (log is None or log.path.exists()):
                 if not worker.is_alive:
-                    sys.exit(f"mrcore: {notes[0]}")  # the engine keeps what its processes say
+                    sys.exit(f"mrcore: {notes[0]}")  # the engine logs the stderr of its processes
                 if gate.is_up:
                     driver_seen = time.monotonic()
                 elif time.monotonic() - driver_seen > (plan.silence_s if log is None or log.is_empty else plan.keep_s):
                     break
             worker.close()
-            loop.close()  # the processes of attempts end before their files go
+            loop.close()  # stop the attempts' processes before their files are deleted
     except MrcoreError as error:
         engine.say(msgspec.json.encode(Greeting(error=str(error), is_superseded=isinstance(error, SupersededError))))
         engine.has_ended.wait(plan.silence_s)

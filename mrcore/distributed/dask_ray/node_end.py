@@ -1,11 +1,11 @@
-"""The driver's hand on a node of another engine: starts our worker there, and hears which tasks it wants.
+"""The driver's proxy on a Dask or Ray node, which starts the mrcore worker and relays its slot requests.
 
-It lives in a process of the engine, on the event loop of that process, and never blocks. The driver calls it through
-the engine (:meth:`mrcore.distributed.dask_ray.pool.ForeignPool.call`), so nobody has to reach the driver. It runs no
-code of users. Arguments and results are bytes, texts and numbers, so that a driver of another version can say what
-differs.
+It runs on the event loop of one of the engine's processes, and never blocks. The driver calls it through the engine
+(:meth:`mrcore.distributed.dask_ray.pool.ForeignPool.call`), so the driver need not be reachable. It runs no user code.
+Arguments and results are plain bytes, strings and numbers, so that a driver of another version can still report the
+mismatch.
 
-If the driver cannot reach the node by itself, its connections to our worker go through here, too.
+If the driver cannot reach the node directly, its connections to the mrcore worker are tunnelled through here too.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 PIECE_BYTES = 16 << 20
-"""Most bytes that one call passes on."""
+"""The maximum number of bytes that one call relays."""
 WAIT_S = 10.0
-"""How long a call waits for something to pass on."""
+"""How long a call waits for data before it returns without any."""
 ENDED = b"."
-_MORE_S = 0.005  # without a byte, after which a piece is passed on as it is
+_MORE_S = 0.005  # a partial piece is returned after this long without new bytes
 _RECEIVE_BYTES = 1 << 20
 _STOP_S = 8.0
 _LOOK_S = 0.5
@@ -45,11 +45,11 @@ _TASK_BYTES_MIN = 16 << 20
 
 
 class NodeEnd:
-    """See the module. A job has one on each node.
+    """Manages one job's mrcore worker on one node. The driver calls its methods by name through the engine.
 
     Args:
-        tmp: a folder of this machine for the worker's own one.
-        forget: called when the worker has ended by itself, as it does when the driver is gone.
+        tmp: the local directory in which the worker creates its working directory.
+        forget: called after the worker has exited on its own, as it does when the driver is gone.
     """
 
     def __init__(self, tmp: bytes, forget: Callable[[], object] = lambda: None) -> None:
@@ -65,7 +65,7 @@ class NodeEnd:
         self._streams: dict[int, socket.socket] = {}
 
     async def build(self) -> bytes:
-        """Returns what this node runs tasks with."""
+        """Returns this node's mrcore version, Python version and CPU architecture."""
         return own_build().encode()
 
     async def start(self, host: str, slots: int, memory_bytes: int, tokens: Secret, handover: Secret) -> bytes:
@@ -75,20 +75,20 @@ class NodeEnd:
 
         Args:
             host, slots, memory_bytes: see :class:`mrcore.distributed.dask_ray.pool.Node`.
-            tokens: with which the driver will connect.
+            tokens: the tokens with which the driver will authenticate.
             handover: a :class:`mrcore.distributed.dask_ray.attempt_log.Handover` or None, as JSON.
         """
         self._host = host
         free = available_memory()
         memory_bytes = max(min(memory_bytes or free, free) // 2, _TASK_BYTES_MIN * slots)
-        self._link, there = socket.socketpair()
-        with there:
+        self._link, child_end = socket.socketpair()
+        with child_end:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "mrcore.distributed.dask_ray.node_agent", str(there.fileno())],
+                [sys.executable, "-P", "-m", "mrcore.distributed.dask_ray.node_agent", str(child_end.fileno())],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
-                pass_fds=[there.fileno()],
-                start_new_session=True,  # a Ctrl-C in the engine's terminal is not for it
+                pass_fds=[child_end.fileno()],
+                start_new_session=True,  # a Ctrl-C in the engine's terminal must not reach it
             )
         self._link.setblocking(False)
         self._minding = asyncio.create_task(self._mind(self._process))
@@ -100,21 +100,22 @@ class NodeEnd:
         while not greeting.endswith(b"\n") and (data := await _received(self._link, WAIT_S)) != b"":
             greeting += data or b""
         if greeting:
-            places = msgspec.json.decode(greeting, type=Greeting)
-            self._folder = os.fsencode(places.folder)
-            self._log = Path(places.log or os.devnull)
+            decoded_greeting = msgspec.json.decode(greeting, type=Greeting)
+            self._folder = os.fsencode(decoded_greeting.folder)
+            self._log = Path(decoded_greeting.log or os.devnull)
         return greeting
 
     async def finished(self, bytes_max: int = -1) -> bytes:
-        """Returns the worker's log of finished attempts, or its beginning."""
+        """Returns the worker's log of finished attempts, up to ``bytes_max`` bytes if that is given."""
         with contextlib.suppress(FileNotFoundError), self._log.open("rb") as file:
             return await asyncio.to_thread(file.read, bytes_max)
         return b""
 
     async def wanted(self, number: int = 0) -> bytes:
-        """Returns names of tasks that the worker wants, each with an end of line; none after :data:`WAIT_S`.
+        """Waits for the worker to request slots, and returns the names of the tasks to run, one per line.
 
-        When the worker has ended, returns :data:`ENDED`. A driver that has missed the answer repeats the ``number``.
+        Returns empty bytes after :data:`WAIT_S`, and :data:`ENDED` if the worker has exited. A driver that lost a reply
+        can repeat the call with the same ``number`` to get the same reply.
         """
         if number not in self._asking:
             self._asking = {number: asyncio.create_task(_received(self._link, WAIT_S))}
@@ -122,7 +123,7 @@ class NodeEnd:
         return ENDED if data == b"" else data or b""
 
     async def stop(self) -> bytes:
-        """Ends the worker with all its attempts and files."""
+        """Stops the worker and its attempts, and deletes its files."""
         if self._minding is not None:
             self._minding.cancel()
         for stream in list(self._streams):
@@ -133,21 +134,21 @@ class NodeEnd:
             return b""
         with contextlib.suppress(OSError):
             self._link.shutdown(socket.SHUT_RDWR)
-        until = time.monotonic() + _STOP_S
-        while process.poll() is None and time.monotonic() < until:
+        deadline = time.monotonic() + _STOP_S
+        while process.poll() is None and time.monotonic() < deadline:
             await asyncio.sleep(0.02)
         if process.poll() is None:
             process.kill()
             process.wait()
-        if self._folder:  # it is there if the process was killed
+        if self._folder:  # a killed process leaves its directory behind
             shutil.rmtree(os.path.dirname(self._folder), ignore_errors=True)
-        await asyncio.gather(*self._asking.values(), return_exceptions=True)  # it still watches the socket
+        await asyncio.gather(*self._asking.values(), return_exceptions=True)  # a pending poll still uses the socket
         self._asking = {}
         self._link.close()
         return b""
 
     async def _mind(self, process: subprocess.Popen[bytes]) -> None:
-        """Cleans up after a worker that ends by itself, when there may be no driver to call :meth:`stop`."""
+        """Waits for the worker to exit on its own and cleans up, since there may be no driver to call :meth:`stop`."""
         while process.poll() is None:
             await asyncio.sleep(_LOOK_S)
         self._minding = None
@@ -166,12 +167,12 @@ class NodeEnd:
         return b""
 
     async def give(self, stream: int, data: bytes) -> bytes:
-        """Passes bytes to the worker."""
+        """Sends bytes to the worker on a tunnelled connection."""
         await asyncio.get_running_loop().sock_sendall(self._streams[stream], data)
         return b""
 
     async def take(self, stream: int) -> bytes:
-        """Returns bytes of the worker behind a ``+``; without it, the worker has closed the connection."""
+        """Reads from a tunnelled connection, and returns ``+`` followed by any data, or empty bytes at EOF."""
         link = self._streams[stream]
         data = bytearray(b"+")
         while len(data) < PIECE_BYTES and (piece := await _received(link, WAIT_S if len(data) == 1 else _MORE_S)):
@@ -179,7 +180,7 @@ class NodeEnd:
         return b"" if len(data) == 1 and piece == b"" else bytes(data)
 
     async def close_stream(self, stream: int) -> bytes:
-        """Ends a connection."""
+        """Closes a tunnelled connection."""
         if (link := self._streams.pop(stream, None)) is not None:
             with contextlib.suppress(OSError):
                 link.shutdown(socket.SHUT_RDWR)
@@ -188,19 +189,19 @@ class NodeEnd:
 
 
 async def _received(link: socket.socket, wait_s: float) -> bytes | None:
-    """Returns what has come, nothing at the end of the stream, or None if nothing comes in time.
+    """Returns the next bytes from a socket, empty bytes at EOF, or None on timeout.
 
-    ``sock_recv`` of the loop would lose bytes if it was cancelled just when they came.
+    The loop's ``sock_recv`` is not used, because it can lose bytes that arrive just as it is cancelled.
     """
     if (data := _taken(link)) is not None:
         return data
     loop = asyncio.get_running_loop()
     fd = link.fileno()
-    has_come = asyncio.Event()
-    loop.add_reader(fd, has_come.set)
+    readable = asyncio.Event()
+    loop.add_reader(fd, readable.set)
     try:
         async with asyncio.timeout(wait_s):
-            await has_come.wait()
+            await readable.wait()
     except TimeoutError:
         return None
     finally:
@@ -209,9 +210,10 @@ async def _received(link: socket.socket, wait_s: float) -> bytes | None:
 
 
 def _taken(link: socket.socket) -> bytes | None:
+    """Returns the available bytes of a socket, empty bytes at EOF or on an error, or None if reading would block."""
     try:
         return link.recv(_RECEIVE_BYTES)
     except BlockingIOError:
         return None
-    except OSError:  # it is closed, or the other side has ended
+    except OSError:  # the socket is closed, or the peer has exited
         return b""

@@ -1,7 +1,7 @@
-"""What a job needs of another engine: its nodes, a slot for each attempt, and a way to a process of ours on each node.
+"""The interface to Dask or Ray: listing nodes, holding a slot per attempt, and calling mrcore code on a node.
 
-A *node* is what the engine calls a worker: a process of Dask, or a machine of Ray. Implementations are coroutines on
-one event loop, in the driver's process. They decide nothing about tasks.
+A *node* is what the engine calls a worker: a process in Dask, or a machine in Ray. Implementations are coroutines on
+one event loop in the driver's process. They make no scheduling decisions.
 """
 
 from __future__ import annotations
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Mapping
 
 SILENCE_S = 60.0
-"""When a worker has had no connection to its driver for so long, it ends."""
+"""How long a worker survives without a connection to its driver."""
 KEEP_S = 600.0
-"""The same for a worker that has finished tasks of a resumable job."""
+"""How long a worker survives without its driver if it has finished tasks of a resumable job."""
 WORKER_WAIT_S = 600
-"""How long a job waits while the engine is silent or has no node, unless ``$MRCORE_WORKER_WAIT`` says otherwise."""
+"""How long a job waits for an engine that is unresponsive or has no nodes. ``$MRCORE_WORKER_WAIT`` overrides it."""
 _PROBE_S = 5.0
 
 
 class EngineUnavailableError(StoreUnavailableError):
-    """The wait for the engine is over. As after the outage of a store, the job's work is kept for a later run."""
+    """Waiting for the engine timed out. As after a store outage, the job's work is kept for a later run."""
 
 
 class NoWorkersError(EngineUnavailableError, UsageError):
-    """The engine answers, but the wait for a node is over."""
+    """The engine responds, but waiting for a node timed out."""
 
 
 class Secret(str):
-    """Text that an engine does not see in its logs, where it writes the arguments of calls that fail."""
+    """A string with a redacted ``repr``, because engines log the arguments of failed calls."""
 
     __slots__ = ()
 
@@ -49,7 +49,7 @@ class Node(NamedTuple):
     Attributes:
         host: its address, as other nodes reach it.
         slots: how many tasks the engine runs there at a time.
-        memory_bytes: what the engine may use there; 0: it does not say.
+        memory_bytes: the engine's memory limit on the node, or 0 if unknown.
     """
 
     host: str
@@ -58,58 +58,63 @@ class Node(NamedTuple):
 
 
 class ForeignPool(Protocol):
-    """The workers of an engine. Errors of the engine come out as they are."""
+    """The workers of a Dask or Ray cluster. The engine's own exceptions propagate unchanged."""
 
     title: str
     """The engine and its address, for messages."""
     outlives_driver: bool
-    """Set before :meth:`open`: the ends on the nodes stay until they are stopped, or their workers end."""
+    """Whether the proxies on the nodes survive the driver, until they are stopped or their workers exit.
+
+    It must be set before :meth:`open`.
+    """
 
     async def open(self) -> None:
-        """Connects to the engine. The caller limits the time.
+        """Connects to the engine. The caller applies the timeout.
 
         Raises:
-            MrcoreError: nothing listens there.
+            MrcoreError: nothing is listening at the address.
         """
         ...
 
     async def nodes(self) -> Mapping[str, Node]:
-        """Returns the nodes that the engine has now, by names of its own."""
+        """Returns the engine's current nodes, keyed by the engine's names for them."""
         ...
 
     async def call(self, node: str, method: str, *arguments: object) -> bytes:
-        """Calls a method of the node's :class:`mrcore.distributed.dask_ray.node_end.NodeEnd`, and makes that first if
-        need be. It takes no slot.
+        """Calls a method of the node's :class:`mrcore.distributed.dask_ray.node_end.NodeEnd`, without a slot.
 
-        The method ``build`` must answer with any version of mrcore on the node, and raise ``ImportError`` with none.
+        The object is created first if necessary. The method ``build`` must work with any version of mrcore on the node,
+        and raise ``ImportError`` if mrcore is not installed there.
         """
         ...
 
     async def hold(self, node: str, name: str, folder: bytes) -> None:
-        """Runs :func:`mrcore.distributed.dask_ray.slots.hold_slot` as a task of the engine. If this is cancelled, so is
-        the task, by :meth:`close` at the latest.
+        """Runs :func:`mrcore.distributed.dask_ray.slots.hold_slot` as a task of the engine, and waits for it.
+
+        Cancelling this call also cancels the task, at the latest in :meth:`close`.
 
         Args:
-            node: where it must run.
-            name: for the engine's own displays; no other task has it.
-            folder: its argument.
+            node: the node on which the task must run.
+            name: a unique name, shown in the engine's dashboard.
+            folder: the mrcore worker's directory, which is passed to the task.
         """
         ...
 
     async def want(self, tasks: int) -> None:
-        """Shows the engine's autoscaler, if it has one, how many tasks wait for a slot. Replaces the last call.
+        """Reports to the engine's autoscaler, if any, how many tasks are waiting for a slot.
 
-        The demand ends with the connection. It takes no slot of the nodes that the job has.
+        Each call replaces the previous demand, and closing the connection cancels it. The demand takes no slots on the
+        job's current nodes.
         """
         ...
 
     async def close(self) -> None:
-        """Leaves the engine, and nothing of ours there but what outlives the driver."""
+        """Disconnects from the engine, and removes everything of this job that is not meant to outlive the driver."""
         ...
 
 
 def worker_wait_s() -> int:
-    """Returns :data:`WORKER_WAIT_S`, or what the user has set in its place."""
+    """Returns ``$MRCORE_WORKER_WAIT`` in seconds, or :data:`WORKER_WAIT_S` if it is not set."""
     text = os.environ.get("MRCORE_WORKER_WAIT") or str(WORKER_WAIT_S)
     if not (text.isascii() and text.isdigit() and len(text) < 10):
         raise UsageError(f"invalid MRCORE_WORKER_WAIT: {text!r}: write a number of seconds, such as 3600")
@@ -117,7 +122,7 @@ def worker_wait_s() -> int:
 
 
 async def await_connection(connecting: Awaitable[object], address: str, grace_s: float) -> None:
-    """Waits for a connection to an engine. A busy engine still accepts on its port, unlike a wrong address.
+    """Waits for a connection to an engine, probing its port to distinguish a busy engine from a wrong address.
 
     Raises:
         OSError: there is no connection after ``grace_s``, and nothing listens at the address.

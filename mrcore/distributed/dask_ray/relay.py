@@ -1,7 +1,7 @@
-"""Joins our worker on one node of another engine to the coordinator in this process.
+"""Connects the mrcore worker on one Dask or Ray node to the coordinator in this process.
 
-The driver connects to the worker, because nobody can be expected to reach a driver. After that, the two speak as in any
-cluster. The relay has the engine run the tasks that the worker wants.
+The driver dials the worker, because a driver often cannot be reached. After that, the two use the normal cluster
+protocol. The relay also submits the slot-holding tasks that the worker requests to the engine.
 """
 
 from __future__ import annotations
@@ -34,23 +34,23 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
 
 REACH_S = 2.0
-"""How long a node may take to accept a connection of the driver. Then all goes through the engine."""
+"""The timeout for a direct connection to a node. After it, traffic is tunnelled through the engine."""
 STOP_S = 10.0
-"""How long a node may take to end its worker."""
-_PAUSES_S = (0.2, 1.0, 5.0)  # after tasks that the engine has lost, one after the other
+"""The timeout for stopping a node's worker."""
+_PAUSES_S = (0.2, 1.0, 5.0)  # backoff delays after consecutive tasks that the engine lost
 
 
 class Driver(NamedTuple):
-    """What the relays of a job share.
+    """The state that all relays of a job share.
 
     Attributes:
         pool: the engine.
-        server: has the coordinator.
-        tokens, token_text: of the job's cluster, and its file.
-        detours: by the address of a worker's data port, a port of this machine that leads there.
-        note: tells the user something, once.
-        handover: None if the job cannot be resumed.
-        is_final: set when the job has ended so that no run resumes it.
+        server: the coordinator's server.
+        tokens, token_text: the tokens of the job's cluster, and the contents of its token file.
+        detours: maps the address of a worker's data port to the local address of a tunnel to it.
+        note: shows the user a message, unless it was shown before.
+        handover: identifies the run of a resumable job, or None if the job cannot be resumed.
+        is_final: set when the job has ended in a way that no later run will resume.
     """
 
     pool: ForeignPool
@@ -64,17 +64,17 @@ class Driver(NamedTuple):
 
 
 class Relay:
-    """See the module. It lives on the event loop of the pool.
+    """Starts and supervises the mrcore worker on one node. Used only on the pool's event loop.
 
     Args:
-        driver: of the job.
-        name, node: where the worker is.
+        driver: the state that the job's relays share.
+        name, node: the engine's name for the node, and its description.
         replaces: see :class:`mrcore.distributed.dask_ray.attempt_log.Handover`.
     """
 
     def __init__(self, driver: Driver, name: str, node: Node, *, replaces: bool) -> None:
         self._replaces = replaces
-        self._answers = 0  # to calls of ``wanted``
+        self._answers = 0  # the number of replies to ``NodeEnd.wanted`` so far
         self._driver = driver
         self._pool = driver.pool
         self._name = name
@@ -84,12 +84,12 @@ class Relay:
         self._tunnel = Tunnel(driver.pool, name)
 
     async def run(self) -> None:
-        """Starts a worker on the node, and looks after it until the caller cancels this.
+        """Starts a worker on the node, and serves its slot requests until cancelled.
 
         Raises:
             UsageError: this process and the node have different versions.
-            MrcoreError: no worker can be started there.
-            Exception: any of the engine's: the node is gone.
+            MrcoreError: the worker cannot be started.
+            Exception: any exception from the engine, which means that the node is gone.
         """
         await self._check_build()
         dialler = None
@@ -98,11 +98,11 @@ class Relay:
             greeting = await self._start()
             self._folder = os.fsencode(greeting.folder)
             await self._offer_finished(greeting.name)
-            way = await self._way_to(greeting)
-            dialler = WorkerDialler(self._driver.server, self._driver.tokens, greeting.name, way)
+            address = await self._way_to(greeting)
+            dialler = WorkerDialler(self._driver.server, self._driver.tokens, greeting.name, address)
             async with asyncio.TaskGroup() as group:
-                while (wanted := await self._wanted(dialler)) != ENDED:
-                    for name in wanted.decode().split():
+                while (task_names := await self._wanted(dialler)) != ENDED:
+                    for name in task_names.decode().split():
                         group.create_task(self._hold(f"mrcore-{name}"))
                 raise ConnectionError(f"mrcore's worker on {self._node.host} has exited")
         except asyncio.CancelledError:
@@ -120,7 +120,7 @@ class Relay:
             self._tunnel.close()
 
     async def _wanted(self, dialler: WorkerDialler) -> bytes:
-        """Asks which tasks the worker wants. A worker that is still connected outlasts failures of the engine."""
+        """Returns the names of the tasks that the worker requests. Retries engine errors while it stays connected."""
         while True:
             try:
                 answer = await self._pool.call(self._name, "wanted", self._answers)
@@ -133,14 +133,17 @@ class Relay:
                 return answer
 
     async def _is_kept(self) -> bool:
-        """Whether the worker stays for a later run. That of a resumed job may be taking outputs over just now."""
+        """Returns whether to leave the worker running for a later run of the job.
+
+        The worker of a resumed run is kept even with an empty log, because it may still be inheriting outputs.
+        """
         handover = self._driver.handover
         if handover is None or self._driver.is_final.is_set():
             return False
         return handover.run > 0 or bool(self._folder and await self._pool.call(self._name, "finished", 1))
 
     async def _offer_finished(self, worker: str) -> None:
-        """Tells the coordinator of the attempts that the worker has taken over."""
+        """Registers the attempts that the worker inherited from earlier runs with the coordinator."""
         if self._driver.handover is None or not self._driver.handover.run:
             return
         records = decode_log(await self._pool.call(self._name, "finished"))
@@ -149,29 +152,31 @@ class Relay:
         def offer() -> None:
             for record in records:
                 finished = server.finished.setdefault(record.job, [])
-                if record.holder:  # of two attempts of a task, the one that lost has no file
+                if record.holder:  # prefer attempts with a file: a task's losing attempt has none
                     finished.insert(0, record)
-                else:  # a reader that misses the file has it made again
+                else:  # a reader that finds the file missing triggers its recomputation
                     finished.append(msgspec.structs.replace(record, holder=worker if record.output_check else ""))
 
         server.loop.soon(offer)
 
     async def _check_build(self) -> None:
-        here = own_build()
+        """Raises an error if the node lacks mrcore or has a different build than this process."""
+        local_build = own_build()
         try:
-            there = (await self._pool.call(self._name, "build")).decode()
+            node_build = (await self._pool.call(self._name, "build")).decode()
         except ImportError as error:
-            where = f"{self._pool.title} cannot import mrcore on {self._node.host} (node {self._name})"
-            text = f"{where}: {error}: install it in that node's environment, as here ({here})"
-            self._driver.note(text)  # the job goes on if other nodes have it
+            problem = f"{self._pool.title} cannot import mrcore on {self._node.host} (node {self._name})"
+            text = f"{problem}: {error}: install it in that node's environment, as here ({local_build})"
+            self._driver.note(text)  # the job continues if other nodes have mrcore
             raise MrcoreError(text) from error
-        if there != here:
+        if node_build != local_build:
             raise UsageError(
-                f"different versions: {self._pool.title} has {there} on {self._node.host} (node {self._name}), "
-                f"and this program {here}: install the same ones"
+                f"different versions: {self._pool.title} has {node_build} on {self._node.host} (node {self._name}), "
+                f"and this program {local_build}: install the same ones"
             )
 
     async def _start(self) -> Greeting:
+        """Starts the worker on the node and returns its greeting, or raises the error that it reports."""
         if (handover := self._driver.handover) is not None:
             node = xxh3_64_hexdigest(self._name.encode())
             secret = self._driver.server.backend.secret
@@ -182,18 +187,18 @@ class Relay:
         if greeting.is_superseded:
             raise SupersededError(greeting.error)
         if greeting.error:
-            raise MrcoreError(f"no worker on {self._node.host}: {greeting.error}")
+            raise MrcoreError(f"cannot start a worker on {self._node.host}: {greeting.error}")
         return greeting
 
     async def _way_to(self, greeting: Greeting) -> Address:
-        """Returns where the worker can be dialled, and makes a way if there is none."""
+        """Returns the address at which to dial the worker, opening tunnels if it cannot be reached directly."""
         host = self._node.host
         try:
             async with asyncio.timeout(REACH_S):
                 _, writer = await asyncio.open_connection(host, greeting.port)
             writer.close()
             return Address(host, greeting.port)
-        except OSError:  # a TimeoutError is one, too
+        except OSError:  # includes TimeoutError
             title = self._pool.title
             self._driver.note(f"cannot reach the workers of {title} directly: data is relayed, which is slower")
         data_port = await self._tunnel.lead_to(greeting.data_port)
@@ -201,13 +206,13 @@ class Relay:
         return Address("127.0.0.1", await self._tunnel.lead_to(greeting.port))
 
     async def _hold(self, name: str) -> None:
-        """Has the engine run a task until the worker no longer needs its slot."""
+        """Runs a slot-holding task on the engine until the worker releases the slot, retrying with backoff."""
         while True:
             try:
                 await self._pool.hold(self._name, name, self._folder)
                 self._failures = 0
                 return
-            except Exception:  # somebody has cancelled the task, or its process died
+            except Exception:  # the task was cancelled externally, or its process died
                 if self._failures >= len(_PAUSES_S):
                     raise
                 self._failures += 1
