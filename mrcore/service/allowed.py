@@ -1,7 +1,8 @@
-"""Which paths a job of the service may name: those under a root, after all links, and none of the service's own.
+"""Restricts the paths in a submission to the allowed roots, after resolving symlinks.
 
-A root is a folder or a URL prefix. The service asks no store, so it judges a URL by its text. Roots of
-servers give no access to any path; see :mod:`mrcore.service.allowed_servers`.
+A root is a directory or a URL prefix. The service's own state directory is never allowed. The service does not contact
+object stores, so it checks a URL by its text alone. Roots that name servers give no access to any path; see
+:mod:`mrcore.service.allowed_servers`.
 """
 
 from __future__ import annotations
@@ -34,11 +35,11 @@ if TYPE_CHECKING:
 
 
 class Allowed:
-    """See the module.
+    """Resolves submitted paths and URLs, and rejects those outside the allowed roots.
 
     Args:
-        roots: absolute folders without links, and what :func:`allowed_prefix` returns. A relative path counts from the
-            first folder.
+        roots: absolute directories without symlinks, and URLs from :func:`allowed_prefix`. Relative paths are resolved
+            against the first directory.
         takes_urls: false for streams, whose files are local.
     """
 
@@ -50,55 +51,57 @@ class Allowed:
         self.prefixes = [root for root in self.roots if is_url(root)]
         self._own = os.path.realpath(os.fsdecode(os.path.dirname(jobs_folder())))
 
-    def resolve(self, given: str) -> str:
-        """Returns a path without links, or a URL. It need not exist.
+    def resolve(self, raw_path: str) -> str:
+        """Returns a submitted path with symlinks resolved, or a normalized URL. The target need not exist.
 
         Raises:
             Refusal: it is not allowed.
         """
-        if "\0" in given:
-            raise bad_request(f"invalid path: {given}: it contains a NUL")
+        if "\0" in raw_path:
+            raise bad_request(f"invalid path: {raw_path}: it contains a NUL")
         try:
-            if server_kind(given):
-                refuse_password(given)
-                raise UsageError(f"a topic or a database can only be an input or the output: {given}: name a path")
+            if server_kind(raw_path):
+                refuse_password(raw_path)
+                raise UsageError(f"a topic or a database can only be an input or the output: {raw_path}: name a path")
             if not self._takes_urls:
-                refuse_url(given, "a file or folder of a stream")
-            if is_url(given):
-                return self._resolve_url(_plain_url(given))
-            refuse_folded(given)
+                refuse_url(raw_path, "a file or folder of a stream")
+            if is_url(raw_path):
+                return self._resolve_url(_plain_url(raw_path))
+            refuse_folded(raw_path)
         except UsageError as error:
             raise bad_request(str(error)) from None
         if not self.folders:
-            raise self._outside(given)
-        path = os.path.realpath(os.path.join(self.folders[0], given))
-        self._check(path, given)
+            raise self._outside(raw_path)
+        path = os.path.realpath(os.path.join(self.folders[0], raw_path))
+        self._check(path, raw_path)
         return path
 
     def _resolve_url(self, url: str) -> str:
-        """Returns a URL with the scheme of its prefix. The settings of the store are known under that name."""
+        """Returns the URL with its allowed prefix's spelling of the scheme, which selects the store's settings."""
         for prefix in sorted(self.prefixes, key=lambda prefix: -len(prefix.partition("://")[2])):
             if is_under_url(canonical_url(url), canonical_url(prefix)):
                 return f"{prefix.partition('://')[0]}://{url.partition('://')[2]}"
         raise self._outside(url)
 
-    def resolve_output(self, given: str) -> str:
-        """Does the same for what a job writes, and may replace."""
-        path = self.resolve(given)
+    def resolve_output(self, raw_path: str) -> str:
+        """Resolves an output path. A job may replace its output, so roots and parents of the state are rejected."""
+        path = self.resolve(raw_path)
         if path in self.folders or path.rstrip("/") in self.prefixes or is_under(self._own, path):
-            raise Refusal(403, "not_allowed", f"not allowed as output: {given}: name something inside this folder")
+            raise Refusal(403, "not_allowed", f"not allowed as output: {raw_path}: name something inside this folder")
         return path
 
-    def open(self, given: str) -> int:
-        """Opens a regular file for reading. It looks at what it has opened, so a link that comes later does not pass.
+    def open(self, raw_path: str) -> int:
+        """Opens an allowed regular file for reading, and returns its descriptor.
+
+        The path of the open descriptor is checked again, so swapping in a symlink after the first check has no effect.
 
         Raises:
             Refusal: it is not allowed.
-            OSError: it cannot be opened, or is no regular file.
+            OSError: it cannot be opened, or is not a regular file.
         """
-        fd = os.open(self.resolve(given), os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
+        fd = os.open(self.resolve(raw_path), os.O_RDONLY | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
         try:
-            self._check(os.readlink(f"/proc/self/fd/{fd}"), given)
+            self._check(os.readlink(f"/proc/self/fd/{fd}"), raw_path)
             if not stat.S_ISREG(os.fstat(fd).st_mode):
                 raise OSError(22, "not a regular file")
         except BaseException:
@@ -106,43 +109,43 @@ class Allowed:
             raise
         return fd
 
-    def _check(self, path: str, given: str) -> None:
+    def _check(self, path: str, raw_path: str) -> None:
         if is_under(path, self._own):
-            raise Refusal(403, "not_allowed", f"not allowed: {given}: the service keeps its state there")
+            raise Refusal(403, "not_allowed", f"not allowed: {raw_path}: the service keeps its state there")
         if not any(is_under(path, root) for root in self.folders):
-            raise self._outside(given)
+            raise self._outside(raw_path)
 
-    def _outside(self, given: str) -> Refusal:
+    def _outside(self, raw_path: str) -> Refusal:
         roots = self.roots if self._takes_urls else self.folders
         remedy = f"name a path under {', '.join(roots)}, or ask" if roots else "ask"
-        return Refusal(403, "not_allowed", f"not allowed: {given}: {remedy} for another --allow")
+        return Refusal(403, "not_allowed", f"not allowed: {raw_path}: {remedy} for another --allow")
 
 
-def allowed_prefix(given: str) -> str:
+def allowed_prefix(url: str) -> str:
     """Returns the root for ``--allow URL``.
 
     Raises:
-        UsageError: it is invalid, a pattern, or a whole scheme, with which a submitter could name any host.
+        UsageError: the URL is invalid, a pattern, or a bare scheme, which would let a submitter name any host.
     """
-    if is_server_root(given):
-        return server_root(given)
-    prefix = _plain_url(given).rstrip("/")
+    if is_server_root(url):
+        return server_root(url)
+    prefix = _plain_url(url).rstrip("/")
     if not is_url(prefix) or re.search(r"[*?[]", split_url(prefix)[1]) or "*" in prefix:
-        raise UsageError(f"--allow takes no pattern, and no whole scheme: {shown(given)}: write a prefix: s3://b/data")
+        raise UsageError(f"--allow takes no pattern, and no whole scheme: {shown(url)}: write a prefix: s3://b/data")
     return prefix
 
 
-def _plain_url(given: str) -> str:
-    """Returns a valid URL that has no secret, and that no server can take for one above itself."""
-    url = checked_url(given, "store")
+def _plain_url(raw_url: str) -> str:
+    """Validates and returns a URL. Rejects secrets, and ``.`` or ``..`` segments that could escape its prefix."""
+    url = checked_url(raw_url, "store")
     if is_http(url) and (mark := re.search(r"[?#]", url)):
-        what = f"the service keeps no URL with a query or a fragment: {shown(url[: mark.start()])}"
-        raise UsageError(f"{what}: remove it, or run the job without the service")
+        problem = f"the service does not accept a URL with a query or a fragment: {shown(url[: mark.start()])}"
+        raise UsageError(f"{problem}: remove it, or run the job without the service")
     if re.search(r"(?:^|[/\\])\s*\.\.?\s*(?:[/\\;]|$)", unquote(unquote(split_url(url)[1]))):
         raise UsageError(f"invalid URL: {shown(without_secrets(url))}: it contains . or .. as a name: remove that")
     return url
 
 
 def is_under(path: str, folder: str) -> bool:
-    """Whether a path is a folder or lies in it, by their texts."""
+    """Returns whether ``path`` is ``folder`` or inside it, comparing only the strings."""
     return path == folder or path.startswith(folder.rstrip("/") + "/")

@@ -1,4 +1,4 @@
-"""The ASGI application: it finds the operation of a request, has the gate look at it, and turns errors into answers."""
+"""The ASGI application: routes a request to its operation, authorizes it, and converts errors to responses."""
 
 from __future__ import annotations
 
@@ -27,25 +27,29 @@ if TYPE_CHECKING:
 
 _NOUNS = (jobs, tasks, outputs, live, streams, views, cluster, tokens, health, pages)
 OPERATIONS = tuple(operation for noun in _NOUNS for operation in noun.OPERATIONS)
-_ANY_HOST = ("/healthz", "/readyz")  # a probe asks by whatever address it has, and they tell nothing
+# Exempt from the Host check: probes may use any address, and the responses reveal nothing.
+_ANY_HOST = ("/healthz", "/readyz")
 
 
 def make_app(service: Service) -> Router:
-    """Returns the application."""
+    """Returns the ASGI application, with a route for every operation."""
     service.document = msgspec.json.encode(document_of(OPERATIONS))
-    # The router tries one path after the other, and views are asked most often.
-    paths = dict.fromkeys([one.path for one in (*views.OPERATIONS, *OPERATIONS)])
-    routes = [Route(path, _Path(service, path, [one for one in OPERATIONS if one.path == path])) for path in paths]
+    # The router tries paths in order, and views get the most requests.
+    paths = dict.fromkeys([operation.path for operation in (*views.OPERATIONS, *OPERATIONS)])
+    routes = [
+        Route(path, _Path(service, path, [operation for operation in OPERATIONS if operation.path == path]))
+        for path in paths
+    ]
     return Router(routes, redirect_slashes=False, default=_Path(service, "", ()))
 
 
 class _Path:
-    """Answers all requests for one path. Without operations, it stands for all paths that are not there."""
+    """Handles all requests for one path. With no operations, it is the fallback for unknown paths."""
 
     def __init__(self, service: Service, path: str, operations: Sequence[Operation]) -> None:
         self._service = service
         self._path = path
-        self._performers = {one.method: Performer(one) for one in operations}
+        self._performers = {operation.method: Performer(operation) for operation in operations}
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         request = Request(scope, receive)
@@ -55,16 +59,19 @@ class _Path:
             response = self._refuse(request, refusal)
         except OSError as error:
             response = self._refuse(request, disk_refusal(error))
-        except Exception as error:  # one request must not end the service, and its caller must learn of it
+        except Exception as error:  # keep the service running, and report the failure to the caller
             self._service.note(f"internal error: {self._path}: {''.join(traceback.format_exception(error))}")
-            response = self._refuse(request, Refusal(500, "defect", "a bug: see the service's log, and report it"))
+            response = self._refuse(
+                request, Refusal(500, "defect", "internal error: this is a bug: see the service's log, and report it")
+            )
         method = request.method if request.method in self._performers else "other"
         self._service.requests.add(1, self._path or "other", method, str(response.status_code))
 
         async def send_guarded(message: Message) -> None:
+            """Sends an ASGI message, adding the default security headers that the response has not set."""
             if message["type"] == "http.response.start":
-                named = dict(message["headers"])
-                message["headers"] = [*message["headers"], *[one for one in HEADERS if one[0] not in named]]
+                existing = dict(message["headers"])
+                message["headers"] = [*message["headers"], *[header for header in HEADERS if header[0] not in existing]]
             await send(message)
 
         await response(scope, receive, send_guarded)
@@ -81,8 +88,8 @@ class _Path:
             allowed = ", ".join(self._performers)
             raise Refusal(405, "no_method", f"{request.method} is not allowed here: use {allowed}", {"Allow": allowed})
         scope = performer.operation.scope
-        who = Caller("", "viewer", address=address_of(request)) if scope is None else gate.admit(request, scope)
-        return await performer(Call(self._service, request, who))
+        caller = Caller("", "viewer", address=address_of(request)) if scope is None else gate.admit(request, scope)
+        return await performer(Call(self._service, request, caller))
 
     def _refuse(self, request: Request, refusal: Refusal) -> Response:
         problem = refusal.problem

@@ -1,7 +1,7 @@
-"""Answers questions about an :class:`mrcore.service.attempt_table.AttemptTable`, each in one pass over its columns.
+"""Queries over an :class:`mrcore.service.attempt_table.AttemptTable`, each in one pass over its columns.
 
-The pass goes piece by piece, so that what numpy makes on the way stays small. No array of numpy outlives a call,
-because a column cannot grow while one looks into it.
+Rows are processed in chunks to keep numpy's temporary arrays small. No numpy array outlives a call, because a column
+cannot grow while an array views its buffer.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PARTITIONS_MAX = 256
 # multiples of the median
 SLOW = 1.5
 LARGE = 1.5
-SLOW_LEAST_S = 0.05  # more than the median: less is noise
+SLOW_LEAST_S = 0.05  # minimum excess over the median; less is noise
 # the system counts processor time in steps of 10 ms
 USAGE_MAX = 500
 SAMPLE_LEAST_S = 0.05
@@ -43,74 +43,79 @@ def _column(values: array[Any]) -> Column:
 
 
 def _pieces(rows: int) -> Iterator[slice]:
-    return (slice(at, min(rows, at + PIECE_ROWS)) for at in range(0, rows, PIECE_ROWS))
+    return (slice(start, min(rows, start + PIECE_ROWS)) for start in range(0, rows, PIECE_ROWS))
 
 
 # ---- lists ----------------------------------------------------------------------------------------
 
 
-def find_rows(table: AttemptTable, wanted: AttemptFilter, *, tasks: bool) -> tuple[list[int], str | None, int]:
-    """Returns the rows of a page, the cursor of the next one, and how many rows fit.
+def find_rows(table: AttemptTable, query: AttemptFilter, *, tasks: bool) -> tuple[list[int], str | None, int]:
+    """Returns the row numbers of a page, the cursor of the next page, and the number of matching rows.
 
-    Each row has a key that no other has, and the page has the largest keys below the cursor. So a later page costs the
-    same as the first, and rows that come meanwhile make none appear twice.
+    This is keyset pagination: each row has a unique key, and a page holds the largest keys below the cursor. So every
+    page costs the same, and rows added between requests cause no duplicates.
 
     Args:
-        tasks: only the attempts that stand for their tasks.
+        tasks: include only each task's representative attempt: the committed one, or else the latest.
     """
-    best = np.empty(0, np.uint64)
+    top_keys = np.empty(0, np.uint64)
     total = 0
-    below = None if wanted.cursor is None else np.uint64(int(wanted.cursor, 16))
+    cursor_key = None if query.cursor is None else np.uint64(int(query.cursor, 16))
     for piece in _pieces(len(table)):
-        rows = np.flatnonzero(_fits(table, piece, wanted, tasks=tasks)) + piece.start
+        rows = np.flatnonzero(_fits(table, piece, query, tasks=tasks)) + piece.start
         total += len(rows)
-        keys = _keys(table, rows, wanted.sort)
-        keys = keys if below is None else keys[keys < below]
-        best = np.concatenate([best, keys if len(best) <= wanted.limit else keys[keys > best[0]]])
-        if len(best) > wanted.limit:  # one more than the page shows that there is a next one
-            best = np.partition(best, -wanted.limit - 1)[-wanted.limit - 1 :]
-    keys_found: list[int] = sorted(best.tolist(), reverse=True)
-    page = keys_found[: wanted.limit]
-    found = [key & _ROW_MAX if wanted.sort == "-start" else _ROW_MAX - (key & _ROW_MAX) for key in page]
-    return found, f"{page[-1]:x}" if len(keys_found) > wanted.limit else None, total
+        keys = _keys(table, rows, query.sort)
+        keys = keys if cursor_key is None else keys[keys < cursor_key]
+        top_keys = np.concatenate([top_keys, keys if len(top_keys) <= query.limit else keys[keys > top_keys[0]]])
+        if len(top_keys) > query.limit:  # keep one extra key to detect a next page
+            top_keys = np.partition(top_keys, -query.limit - 1)[-query.limit - 1 :]
+    sorted_keys: list[int] = sorted(top_keys.tolist(), reverse=True)
+    page = sorted_keys[: query.limit]
+    page_rows = [key & _ROW_MAX if query.sort == "-start" else _ROW_MAX - (key & _ROW_MAX) for key in page]
+    return page_rows, f"{page[-1]:x}" if len(sorted_keys) > query.limit else None, total
 
 
-def _fits(table: AttemptTable, piece: slice, wanted: AttemptFilter, *, tasks: bool) -> Column:
-    fits = np.ones(piece.stop - piece.start, bool)
+def _fits(table: AttemptTable, piece: slice, query: AttemptFilter, *, tasks: bool) -> Column:
+    """Returns a boolean mask of the rows in ``piece`` that match the filter."""
+    mask = np.ones(piece.stop - piece.start, bool)
     if tasks:
-        fits &= (_column(table.flags)[piece] & STANDS) != 0
-    if wanted.state is not None:
-        fits &= _column(table.outcome)[piece] == OUTCOMES.index(wanted.state)
-    if wanted.phase is not None:
-        fits &= np.array([stage.phase == wanted.phase for stage in table.stages])[_column(table.stage)[piece]]
-    if wanted.worker is not None:
-        fits &= _column(table.worker)[piece] == table.worker_by_name.get(wanted.worker, 0xFFFF)
-    if wanted.task is not None:
-        stage, task = table.row_of(wanted.task) or (None, 0)
-        fits &= _column(table.stage)[piece] == (0xFFFF if stage is None else stage.number)
-        fits &= _column(table.task)[piece] == task
-    return fits
+        mask &= (_column(table.flags)[piece] & STANDS) != 0
+    if query.state is not None:
+        mask &= _column(table.outcome)[piece] == OUTCOMES.index(query.state)
+    if query.phase is not None:
+        mask &= np.array([stage.phase == query.phase for stage in table.stages])[_column(table.stage)[piece]]
+    if query.worker is not None:
+        mask &= _column(table.worker)[piece] == table.worker_by_name.get(query.worker, 0xFFFF)
+    if query.task is not None:
+        stage, task = table.row_of(query.task) or (None, 0)
+        mask &= _column(table.stage)[piece] == (0xFFFF if stage is None else stage.number)
+        mask &= _column(table.task)[piece] == task
+    return mask
 
 
 def _keys(table: AttemptTable, rows: Column, sort: str) -> Column:
+    """Returns a unique 64-bit key for each row, such that descending keys give the requested order.
+
+    The low 32 bits encode the row number. The high 32 bits hold the sort value, unless sorting by start time.
+    """
     if sort == "-start":
         return rows.astype(np.uint64)
     keys: Column = (_ROW_MAX - rows).astype(np.uint64)
-    if sort != "start":  # floats that are not negative sort as their bits do
+    if sort != "start":  # non-negative floats sort like their bit patterns
         values = _column(table.seconds if sort == "-seconds" else table.bytes_in)
         keys |= values.view(np.uint32)[rows].astype(np.uint64) << np.uint64(32)
     return keys
 
 
 def attempts_of(table: AttemptTable, rows: list[int]) -> list[Attempt]:
-    """Returns all that is known of some rows. Cost: it reads a line of the record for each."""
+    """Returns the full description of the attempts in the given rows. Reads one line of the event log per row."""
     lines = table.tail.lines_at([table.offset[row] for row in rows])
     stages = dict.fromkeys([table.stage[row] for row in rows])
-    usual = {number: _usual(table, table.stages[number]) for number in stages}
-    found = []
+    medians = {number: _usual(table, table.stages[number]) for number in stages}
+    attempts = []
     for row, line in zip(rows, lines, strict=True):
         stage = table.stages[table.stage[row]]
-        found.append(
+        attempts.append(
             Attempt(
                 line.attempt,
                 f"{stage.id}.{table.task[row]}",
@@ -127,15 +132,15 @@ def attempts_of(table: AttemptTable, rows: list[int]) -> list[Attempt]:
                 line.records_out,
                 line.memory,
                 line.spills,
-                _why_slow(table, row, line, usual[stage.number]),
+                _why_slow(table, row, line, medians[stage.number]),
                 stage.operators,
             )
         )
-    return found
+    return attempts
 
 
 def notes_of(table: AttemptTable, row: int) -> list[Line]:
-    """Returns what the function of an attempt has said."""
+    """Returns the first 10,000 note events that the user function of an attempt emitted."""
     offsets: list[int] = _column(table.note_offsets)[_column(table.note_rows) == row].tolist()
     return table.tail.lines_at(offsets[:10_000])
 
@@ -144,7 +149,7 @@ def notes_of(table: AttemptTable, row: int) -> list[Line]:
 
 
 class _Usual(NamedTuple):
-    """Medians of the committed attempts of a stage; ``by_worker`` has means, of workers with three or more."""
+    """Medians of a stage's committed attempts. ``by_worker`` has the mean seconds of workers with three or more."""
 
     seconds: float
     bytes_in: float
@@ -152,8 +157,9 @@ class _Usual(NamedTuple):
 
 
 def _usual(table: AttemptTable, stage: StageRows) -> _Usual:
-    standing = _column(stage.standing)[:: 1 + len(stage.standing) // SAMPLE_ROWS]
-    rows = standing[standing > 0] - 1
+    """Returns the medians of a stage's committed attempts, from a sample of at most ``SAMPLE_ROWS`` tasks."""
+    task_rows = _column(stage.standing)[:: 1 + len(stage.standing) // SAMPLE_ROWS]
+    rows = task_rows[task_rows > 0] - 1
     rows = rows[_column(table.outcome)[rows] == COMMITTED]
     if not len(rows):
         return _Usual(0.0, 0.0, {})
@@ -165,31 +171,32 @@ def _usual(table: AttemptTable, stage: StageRows) -> _Usual:
     return _Usual(float(np.median(seconds)), float(np.median(_column(table.bytes_in)[rows])), means)
 
 
-def _why_slow(table: AttemptTable, row: int, line: Line, usual: _Usual) -> list[str]:
+def _why_slow(table: AttemptTable, row: int, line: Line, medians: _Usual) -> list[str]:
+    """Returns how much slower than the median an attempt was, and the likely causes; empty if it was not slow."""
     seconds = table.seconds[row]
     worker = table.worker[row]
-    if not usual.seconds or seconds < max(SLOW * usual.seconds, usual.seconds + SLOW_LEAST_S):
+    if not medians.seconds or seconds < max(SLOW * medians.seconds, medians.seconds + SLOW_LEAST_S):
         return []
-    why = []
-    if usual.bytes_in and line.bytes_in > LARGE * usual.bytes_in:
-        why.append(f"it read {line.bytes_in / usual.bytes_in:.1f} times the bytes of the median task")
+    causes = []
+    if medians.bytes_in and line.bytes_in > LARGE * medians.bytes_in:
+        causes.append(f"it read {line.bytes_in / medians.bytes_in:.1f} times the bytes of the median task")
     if line.spills:
-        why.append(f"it spilled to disk {line.spills:,} times for lack of memory")
-    others = [mean for number, mean in usual.by_worker.items() if number != worker]
-    if not why and others and usual.by_worker.get(worker, 0.0) > SLOW * float(np.median(others)):
-        why.append("tasks of this stage take longer on its worker than on others")
-    if not why and table.outcome[row] == COMMITTED:
-        why.append("its input is of the usual size: check its records, or the load of its machine")
-    return [f"{seconds / usual.seconds:.1f} times the median time", *why]
+        causes.append(f"it spilled to disk {line.spills:,} times for lack of memory")
+    other_means = [mean for number, mean in medians.by_worker.items() if number != worker]
+    if not causes and other_means and medians.by_worker.get(worker, 0.0) > SLOW * float(np.median(other_means)):
+        causes.append("tasks of this stage take longer on its worker than on others")
+    if not causes and table.outcome[row] == COMMITTED:
+        causes.append("its input is of the usual size: check its records, or the load of its machine")
+    return [f"{seconds / medians.seconds:.1f} times the median time", *causes]
 
 
 def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
-    """Returns the numbers of a stage."""
-    usual = _usual(table, stage)
-    standing = _column(stage.standing)
-    edges = np.linspace(0, len(standing), min(len(standing), PARTITIONS_MAX) + 1).astype(int).tolist()
+    """Returns the statistics of a stage: progress, medians and input skew."""
+    medians = _usual(table, stage)
+    task_rows = _column(stage.standing)
+    edges = np.linspace(0, len(task_rows), min(len(task_rows), PARTITIONS_MAX) + 1).astype(int).tolist()
     sizes = _column(table.bytes_in)
-    groups = (standing[start:stop] for start, stop in itertools.pairwise(edges))
+    groups = (task_rows[start:stop] for start, stop in itertools.pairwise(edges))
     partitions = [int(sizes[rows[rows > 0] - 1].max(initial=0)) for rows in groups]
     return Stage(
         stage.id,
@@ -199,32 +206,32 @@ def stage_of(table: AttemptTable, stage: StageRows) -> Stage:
         dict(zip(OUTCOMES, stage.outcomes, strict=True)),
         stage.start_s,
         stage.end_s,
-        round(usual.seconds, 6),
-        int(usual.bytes_in),
+        round(medians.seconds, 6),
+        int(medians.bytes_in),
         partitions,
-        round(max(partitions) / usual.bytes_in, 2) if usual.bytes_in else 0.0,
+        round(max(partitions) / medians.bytes_in, 2) if medians.bytes_in else 0.0,
         stage.operators,
         stage.plan_stage,
     )
 
 
 def samples_of(table: AttemptTable) -> list[Sample]:
-    """Returns the use of processors and memory. Samples that are too short or too many are joined."""
+    """Returns the job's CPU and memory use over time. Merges samples that are too short or too numerous."""
     if len(table.usage) < 2:
         return []
-    (from_s, before, _) = table.usage[0]
+    (from_s, previous_cpu_s, _) = table.usage[0]
     end_s = table.usage[-1][0]
-    least = max(SAMPLE_LEAST_S, end_s / (USAGE_MAX - 1))
-    most = 0
+    interval_min_s = max(SAMPLE_LEAST_S, end_s / (USAGE_MAX - 1))
+    peak_memory = 0
     samples = []
     for index, (to_s, cpu_s, memory) in enumerate(table.usage[1:], 2):
-        most = max(most, memory)
-        if to_s > from_s and (index == len(table.usage) or min(to_s - from_s, end_s - to_s) >= least):
-            cores = max(0.0, cpu_s - before) / (to_s - from_s)
-            samples.append(Sample(round(from_s, 3), round(to_s, 3), round(cores, 2), most))
+        peak_memory = max(peak_memory, memory)
+        if to_s > from_s and (index == len(table.usage) or min(to_s - from_s, end_s - to_s) >= interval_min_s):
+            cores = max(0.0, cpu_s - previous_cpu_s) / (to_s - from_s)
+            samples.append(Sample(round(from_s, 3), round(to_s, 3), round(cores, 2), peak_memory))
             from_s = to_s
-            before = cpu_s
-            most = 0
+            previous_cpu_s = cpu_s
+            peak_memory = 0
     return samples
 
 
@@ -232,13 +239,13 @@ def samples_of(table: AttemptTable) -> list[Sample]:
 
 
 def timeline_of(table: AttemptTable, window: Window) -> Timeline:
-    """Returns the attempts in a window: each by itself if they are few, else how many touch each column."""
+    """Returns the attempts in a time window: as bars if they are few, otherwise as counts per lane and column."""
     first = window.from_s
     columns = window.columns
     last = max(first + 1e-6, table.end_s if window.to_s is None else window.to_s)
     lanes = max(1, min(len(table.workers), LANES_MAX))
     scale = columns / (last - first)
-    steps = np.zeros(lanes * (columns + 1), np.int64)  # +1 where an attempt begins, -1 behind its end
+    steps = np.zeros(lanes * (columns + 1), np.int64)  # +1 where an attempt begins, -1 after its end
     total = 0
     rows = list[int]()
     marks = list[int]()
@@ -277,19 +284,22 @@ def timeline_of(table: AttemptTable, window: Window) -> Timeline:
 
 
 def _place(times: Column, first: float, scale: float, columns: int) -> Column:
-    places: Column = times - first
-    places *= scale
-    return np.clip(places, 0, columns - 1, out=places).astype(np.intp)
+    """Returns the timeline column of each time, clamped to the window."""
+    positions: Column = times - first
+    positions *= scale
+    return np.clip(positions, 0, columns - 1, out=positions).astype(np.intp)
 
 
 def _phases(table: AttemptTable, first: float, last: float, columns: int) -> list[str]:
+    """Returns, for each timeline column, the phase of the last attempt that started by the column's end."""
     rows = np.searchsorted(_column(table.start), np.linspace(first, last, columns + 1)[1:], "right")
     return [table.stages[table.stage[max(0, row - 1)]].phase for row in rows.tolist()]
 
 
 def _lane_names(table: AttemptTable, lanes: int) -> list[str]:
+    """Returns a label for each lane: its first worker's name, and ``+N`` if N more workers share it."""
     groups = [table.workers[lane::lanes] for lane in range(min(lanes, len(table.workers)))]
-    return [(some[0].name or "driver") + (f" +{len(some) - 1}" if some[1:] else "") for some in groups]
+    return [(group[0].name or "driver") + (f" +{len(group) - 1}" if group[1:] else "") for group in groups]
 
 
 def _bar(table: AttemptTable, row: int, lanes: int) -> Bar:

@@ -1,8 +1,8 @@
-"""The attempts of one job as columns of numbers: 30 bytes for each, so that a million fit into the service.
+"""Stores a job's attempts in numeric columns. At 30 bytes per attempt, the service can hold a million.
 
-The columns have what lists are filtered and sorted by. All else stays in the record, and a row has the offset of its
-event there. :mod:`mrcore.storage.job_history.history_replay` makes objects of the same events, for commands that print
-them all.
+The columns hold only the fields used for filtering and sorting. Everything else stays in the job's event log, and each
+row has the offset of its event there. :mod:`mrcore.storage.job_history.history_replay` builds objects from the same
+events, for commands that print them all.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ RUNNING, COMMITTED, FAILED, LOST = range(4)
 UNKNOWN = OUTCOMES.index("unknown")
 SPECULATIVE = 1
 STANDS = 2
-"""Flags of a row. The attempt that *stands* for its task is the committed one, or else the last."""
-NAMES_MAX = 0xFFFF  # stages, and workers
+"""Row flags. A task's representative attempt is its committed attempt, or else its latest."""
+NAMES_MAX = 0xFFFF  # limit for stages, and for workers
 TASKS_MAX = 1 << 24
 OFFSET_MAX = 0xFFFF_FFFF
 ERRORS_MAX = 100
@@ -34,11 +34,11 @@ _CODES: dict[str, int] = {name: code for code, name in enumerate(OUTCOMES) if co
 
 
 class StageRows:
-    """What is known of a stage.
+    """The summary of a stage, and the index from its tasks to rows.
 
     Attributes:
-        standing: for each task, one more than the row that stands for it; 0: it has not begun.
-        outcomes: how many attempts have each.
+        standing: for each task, the row of its representative attempt plus one, or 0 if it has not started.
+        outcomes: the number of attempts with each outcome.
     """
 
     def __init__(self, number: int, identity: str, line: Line) -> None:
@@ -56,13 +56,13 @@ class StageRows:
 
 
 class AttemptTable:
-    """See the module. Rows are in the order in which attempts began.
+    """A columnar table of a job's attempts in start order, built incrementally from its event log.
 
     Attributes:
         start, seconds, bytes_in, task, stage, worker, outcome, flags, offset: the columns.
         last_s: the time of the last event.
-        note_rows, note_offsets: for each note, its attempt and its event.
-        usage: for each sample, its time, the processor time until then, and the memory.
+        note_rows, note_offsets: for each note, the row of its attempt and the offset of its event.
+        usage: samples of (time, cumulative CPU time, memory).
     """
 
     def __init__(self, record: StoredJob) -> None:
@@ -84,35 +84,39 @@ class AttemptTable:
         self.workers: list[Worker] = []
         self.worker_by_name: dict[str, int] = {}
         self.errors: dict[str, AttemptError] = {}
-        self.open: dict[str, int] = {}  # rows of attempts without an end
+        self.open: dict[str, int] = {}  # rows of unfinished attempts, by attempt ID
         self.last_s = 0.0
         self.end_s = 0.0
-        self._recent: collections.deque[tuple[str, int]] = collections.deque(maxlen=64)  # a note may follow the end
-        self._tasks = 0  # entries of all ``standing``
+        # Recently ended attempts, since a note may follow the end event.
+        self._recent: collections.deque[tuple[str, int]] = collections.deque(maxlen=64)
+        self._tasks = 0  # total length of ``standing`` over all stages
 
     def __len__(self) -> int:
         return len(self.start)
 
     @property
     def read(self) -> float:
-        """How much of the events is in the table."""
+        """The fraction of the event log that has been loaded."""
         return 1.0 if self.tail.is_at_end else min(0.999, round(self.tail.offset / max(1, self.tail.size), 3))
 
     def read_more(self) -> None:
-        """Takes the next events. Cost: 2 ms."""
-        for at, data in self.tail.read():
-            if at > OFFSET_MAX or (line := decode_line(data)) is None:
+        """Loads the next chunk of events, which takes about 2 ms."""
+        for offset, data in self.tail.read():
+            if offset > OFFSET_MAX or (line := decode_line(data)) is None:
                 continue
             self.last_s = max(self.last_s, line.t / 1e9)
             if line.event == "start":
-                self._start(at, line)
+                self._start(offset, line)
             elif line.event == "end":
-                self._end(at, line)
+                self._end(offset, line)
             else:
-                self._other(at, line)
+                self._other(offset, line)
 
     def settle(self, now_s: float | None) -> None:
-        """Lets attempts without an end last until now; None: the job has ended, and nobody knows how they did."""
+        """Extends the duration of unfinished attempts to ``now_s``.
+
+        None means that the job has ended. Once all events are read, such attempts then get the outcome ``unknown``.
+        """
         self.end_s = max(self.last_s, (now_s or 0.0) if self.tail.is_at_end else 0.0)
         for name, row in list(self.open.items()):
             self.seconds[row] = self.end_s - self.start[row]
@@ -121,17 +125,18 @@ class AttemptTable:
                 self._close(self.open.pop(name), UNKNOWN)
 
     def row_of(self, task: str) -> tuple[StageRows, int] | None:
-        """Returns the stage of a task and its number there; None if there is no such stage."""
-        stage, _, number = task.rpartition(".")
-        found = self.stage_by_id.get(stage)
+        """Returns the stage and task number for a task ID, or None if it is malformed or its stage is unknown."""
+        stage_id, _, number = task.rpartition(".")
+        stage_rows = self.stage_by_id.get(stage_id)
         is_number = number.isascii() and number.isdigit() and len(number) < 10
-        return (found, int(number)) if found is not None and is_number else None
+        return (stage_rows, int(number)) if stage_rows is not None and is_number else None
 
-    def _start(self, at: int, line: Line) -> None:
-        found = self.row_of(line.attempt.rpartition(".")[0])
-        if found is None or not self._make_room(*found):
+    def _start(self, offset: int, line: Line) -> None:
+        """Appends a row for the start event of an attempt."""
+        location = self.row_of(line.attempt.rpartition(".")[0])
+        if location is None or not self._make_room(*location):
             return
-        (stage, task) = found
+        (stage, task) = location
         row = len(self.start)
         worker = self._worker(line.worker)
         if line.attempt in self.open:
@@ -141,7 +146,7 @@ class AttemptTable:
         self.seconds.append(0.0)
         self.bytes_in.append(0.0)
         self.task.append(task)
-        self.offset.append(at)
+        self.offset.append(offset)
         self.stage.append(stage.number)
         self.worker.append(worker)
         self.outcome.append(RUNNING)
@@ -153,23 +158,25 @@ class AttemptTable:
             self._stand(stage, row)
 
     def _make_room(self, stage: StageRows, task: int) -> bool:
-        """Makes an entry for a task, unless its number is one that only damage can have made."""
-        more = task + 1 - len(stage.standing)
-        if more > 0:
-            if self._tasks + more > TASKS_MAX:
+        """Grows a stage's index to include a task. Returns False for a number so large that it must be corrupt."""
+        missing = task + 1 - len(stage.standing)
+        if missing > 0:
+            if self._tasks + missing > TASKS_MAX:
                 return False
-            stage.standing.frombytes(bytes(more * stage.standing.itemsize))
-            self._tasks += more
+            stage.standing.frombytes(bytes(missing * stage.standing.itemsize))
+            self._tasks += missing
         return True
 
     def _stand(self, stage: StageRows, row: int) -> None:
+        """Makes the attempt in ``row`` represent its task, replacing the previous representative."""
         task = self.task[row]
-        if before := stage.standing[task]:
-            self.flags[before - 1] &= ~STANDS
+        if previous := stage.standing[task]:
+            self.flags[previous - 1] &= ~STANDS
         stage.standing[task] = row + 1
         self.flags[row] |= STANDS
 
-    def _end(self, at: int, line: Line) -> None:
+    def _end(self, offset: int, line: Line) -> None:
+        """Records the duration, outcome and error from the end event of an attempt."""
         row = self.open.pop(line.attempt, None)
         if row is None:
             return
@@ -177,7 +184,7 @@ class AttemptTable:
         outcome = _CODES.get(line.outcome, UNKNOWN)
         self.seconds[row] = self.last_s - self.start[row]
         self.bytes_in[row] = line.bytes_in
-        self.offset[row] = at
+        self.offset[row] = offset
         stage.end_s = self.last_s
         if outcome == COMMITTED:
             stage.done += self.outcome[stage.standing[self.task[row]] - 1] != COMMITTED
@@ -188,6 +195,7 @@ class AttemptTable:
             self.errors.setdefault(line.error, AttemptError(line.error, 0, line.attempt)).count += 1
 
     def _close(self, row: int, outcome: int) -> None:
+        """Sets an attempt's outcome, and updates the totals of its stage and worker."""
         counts = self.stages[self.stage[row]].outcomes
         worker = self.workers[self.worker[row]]
         self.outcome[row] = outcome
@@ -197,7 +205,8 @@ class AttemptTable:
         worker.failed += outcome in (FAILED, LOST)
         worker.busy_s += self.seconds[row]
 
-    def _other(self, at: int, line: Line) -> None:
+    def _other(self, offset: int, line: Line) -> None:
+        """Records a phase, worker, usage or note event."""
         if line.event == "phase" and len(self.stages) < NAMES_MAX:
             stage = StageRows(len(self.stages), f"{line.step}.{line.stage}", line)
             self.stages.append(stage)
@@ -212,9 +221,10 @@ class AttemptTable:
             row = self.open[line.attempt] if line.attempt in self.open else dict(self._recent).get(line.attempt)
             if row is not None:
                 self.note_rows.append(row)
-                self.note_offsets.append(at)
+                self.note_offsets.append(offset)
 
     def _worker(self, name: str) -> int:
+        """Returns a worker's index, adding it if it is new. Workers beyond ``NAMES_MAX`` share the last index."""
         if name not in self.worker_by_name and len(self.workers) < NAMES_MAX:
             self.worker_by_name[name] = len(self.workers)
             self.workers.append(Worker(name))

@@ -1,4 +1,4 @@
-"""Keeps the tables of the jobs that were asked for last, and brings them up to date between other requests."""
+"""Caches the attempt tables of recently requested jobs, and loads their events in the background."""
 
 from __future__ import annotations
 
@@ -14,24 +14,24 @@ if TYPE_CHECKING:
 
 TABLES_MAX = 32
 ROWS_MAX = 1_200_000
-"""The table that is asked for stays, however large it is."""
+"""The limit on rows in all cached tables. The most recently requested table is kept whatever its size."""
 WAIT_S = 1.0
-"""A request waits so long for events that are not read yet. Then it answers with what is there."""
+"""How long a request waits for unread events before it uses the partly loaded table."""
 
 
 class AttemptTables:
-    """See the module. All calls are made on the event loop."""
+    """An LRU cache of attempt tables by job. Must be used on the event loop."""
 
     def __init__(self) -> None:
-        self._tables: dict[str, AttemptTable] = {}  # the last one was asked for last
+        self._tables: dict[str, AttemptTable] = {}  # least recently used first
         self._readers: dict[str, asyncio.Task[None]] = {}
 
     async def of(self, record: StoredJob) -> AttemptTable:
-        """Returns the table of a job. The caller uses it before it awaits anything."""
+        """Returns the updated table of a job. The caller must finish using it before its next ``await``."""
         table = self._tables.pop(record.id, None)
         table = AttemptTable(record) if table is None else table
         self._tables[record.id] = table
-        is_running = record.state == RUNNING  # asked first: a job writes its last events before it ends
+        is_running = record.state == RUNNING  # check first: a job writes its last events before it ends
         if record.id not in self._readers:
             table.read_more()
             if not table.tail.is_at_end:
@@ -42,17 +42,18 @@ class AttemptTables:
         table.settle(record.elapsed_s(RUNNING) if is_running or record.id in self._readers else None)
         return table
 
-    async def _read(self, identity: str, table: AttemptTable) -> None:
-        looked = time.monotonic()
+    async def _read(self, job_id: str, table: AttemptTable) -> None:
+        """Loads the remaining events, yielding to the event loop between chunks. Stops if the table is evicted."""
+        last_eviction_s = time.monotonic()
         try:
-            while not table.tail.is_at_end and self._tables.get(identity) is table:
+            while not table.tail.is_at_end and self._tables.get(job_id) is table:
                 table.read_more()
                 await asyncio.sleep(0)
-                if time.monotonic() > looked + 0.1:
+                if time.monotonic() > last_eviction_s + 0.1:
                     self._make_room()
-                    looked = time.monotonic()
+                    last_eviction_s = time.monotonic()
         finally:
-            del self._readers[identity]
+            del self._readers[job_id]
 
     def _make_room(self) -> None:
         tables = self._tables

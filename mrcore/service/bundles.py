@@ -1,8 +1,8 @@
-"""The code that submitters send: blobs by their SHA-256, and the folders into which they are unpacked.
+"""Stores uploaded code: blobs named by their SHA-256, and the directories into which they are unpacked.
 
-A bundle is a zip, or one Python file. The service looks at all entries of a zip before it writes the first one, and it
-counts bytes while it writes, because sizes in a zip can lie. The same bundle always has the same folder, so that a job
-that is resumed finds its files where they were. Any thread may call these methods.
+A bundle is a zip, or one Python file. The service validates all entries of a zip before it extracts any, and never
+writes more than an entry's declared size, which may be forged. A bundle always unpacks to the same directory, so a
+resumed job finds its files at the same paths.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ BLOB_BYTES_MAX = 64 << 20
 UNPACKED_BYTES_MAX = 256 << 20
 ENTRIES_MAX = 10_000
 DEPTH_MAX = 32
-# source code has 3 to 10
+# Maximum compression ratio. Source code has 3 to 10.
 RATIO_MAX = 100
 RATIO_FREE_BYTES = 1 << 20
 ALL_BYTES_MAX = 10 << 30
@@ -38,7 +38,7 @@ _ENTRY = b"PK\x01\x02"  # begins each entry of a zip's directory
 
 
 class Upload:
-    """A blob on its way to the disk."""
+    """A blob that is being uploaded: a temporary file with its running hash and size."""
 
     def __init__(self, folder: str) -> None:
         self.file = tempfile.NamedTemporaryFile(dir=folder, prefix=".")  # noqa: SIM115 - Bundles.upload closes it
@@ -53,7 +53,7 @@ class Upload:
 
 
 class Bundles:
-    """See the module.
+    """A thread-safe, content-addressed store of uploaded blobs and their unpacked files.
 
     Args:
         state: the state directory.
@@ -66,19 +66,19 @@ class Bundles:
         for folder in (self._blobs, self._code):
             os.makedirs(folder, 0o700, exist_ok=True)
             for name in list_names(folder):
-                if name.startswith("."):  # a service was killed while it wrote this
+                if name.startswith("."):  # partial write left by a killed service
                     _remove(os.path.join(folder, name))
         self._bytes = _bytes_in(self._blobs) + _bytes_in(self._code)
 
     @contextlib.contextmanager
     def upload(self) -> Iterator[Upload]:
-        """Yields what takes the bytes of a blob. They are gone afterwards, unless :meth:`keep` was called."""
+        """Yields an upload to write a blob into. It is deleted on exit, unless :meth:`keep` was called."""
         self._check_room(0)
         upload = Upload(self._blobs)
         try:
             yield upload
         finally:
-            with contextlib.suppress(OSError):  # it would write what is left in its buffer, on a full disk
+            with contextlib.suppress(OSError):  # closing flushes the buffer, which fails on a full disk
                 upload.file.close()
 
     def keep(self, upload: Upload) -> str:
@@ -96,10 +96,10 @@ class Bundles:
         return f"blob:{upload.hash.hexdigest()}"
 
     def unpack(self, blob: str, file: str) -> str:
-        """Returns the folder with the files of a bundle, which are durable.
+        """Unpacks a bundle durably if needed, and returns its directory.
 
         Args:
-            file: the name that a blob gets which is no zip.
+            file: the file name to use if the blob is not a zip.
 
         Raises:
             Refusal: there is no such blob, or it is not safe to unpack.
@@ -121,21 +121,22 @@ class Bundles:
         return folder
 
     def _make(self, folder: str, blob: str, file: str | None) -> None:
-        new = tempfile.mkdtemp(dir=self._code, prefix=".")
+        """Unzips a blob, or copies it as ``file``, into a temporary directory, which is then synced and renamed."""
+        temp_dir = tempfile.mkdtemp(dir=self._code, prefix=".")
         try:
             if file is None:
-                self._unzip(blob, new)
+                self._unzip(blob, temp_dir)
             else:
                 _check_name(file)
                 self._check_room(os.path.getsize(blob))
-                os.makedirs(os.path.dirname(target := os.path.join(new, file)), exist_ok=True)
+                os.makedirs(os.path.dirname(target := os.path.join(temp_dir, file)), exist_ok=True)
                 shutil.copyfile(blob, target)
-            for place, _, names in os.walk(new):
+            for directory, _, names in os.walk(temp_dir):
                 for name in [*names, "."]:
-                    sync_file(os.path.join(place, name))
-            os.rename(new, folder)
+                    sync_file(os.path.join(directory, name))
+            os.rename(temp_dir, folder)
         except BaseException:
-            remove_tree(new, ignore_errors=True)
+            remove_tree(temp_dir, ignore_errors=True)
             raise
         sync_file(self._code)
         self._bytes += _bytes_in(folder)
@@ -157,7 +158,7 @@ class Bundles:
             raise Refusal(507, "disk_full", "the service holds 10 GiB of bundles: try again when old ones have expired")
 
     def sweep(self, age_s: float, needed: Collection[str]) -> None:
-        """Removes what no submission has named for so long, except the blobs that jobs still need."""
+        """Removes blobs and unpacked files that have been unused for ``age_s``, except the blobs in ``needed``."""
         with self._lock:
             for folder in (self._blobs, self._code):
                 for name in os.listdir(folder):
@@ -167,8 +168,8 @@ class Bundles:
             self._bytes = _bytes_in(self._blobs) + _bytes_in(self._code)
 
 
-def _checked_size(entries: list[zipfile.ZipInfo], packed: int) -> int:
-    """Returns the bytes of all entries. Raises Refusal if they are not safe to unpack."""
+def _checked_size(entries: list[zipfile.ZipInfo], zip_bytes: int) -> int:
+    """Returns the total uncompressed size of a zip's entries. Raises Refusal if they are not safe to unpack."""
     if len(entries) > ENTRIES_MAX:
         raise _unsafe(f"it has more than {ENTRIES_MAX:,} entries")
     for entry in entries:
@@ -177,28 +178,30 @@ def _checked_size(entries: list[zipfile.ZipInfo], packed: int) -> int:
             raise _unsafe(f"{entry.filename} is a link or a device")
         if entry.flag_bits & 1 or entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
             raise _unsafe(f"{entry.filename} is encrypted, or compressed by another method than deflate")
-        if not 0 <= entry.header_offset < packed:
+        if not 0 <= entry.header_offset < zip_bytes:
             raise _unsafe(f"it is damaged: {entry.filename} is not in it")
     if len({entry.filename for entry in entries}) < len(entries):
         raise _unsafe("two entries have the same name")
     size = sum([entry.file_size for entry in entries])
-    if size > min(UNPACKED_BYTES_MAX, RATIO_FREE_BYTES + RATIO_MAX * packed):
-        raise _unsafe(f"its {packed:,} bytes decompress to {size:,}: the limit is 256 MiB or a ratio of {RATIO_MAX}")
+    if size > min(UNPACKED_BYTES_MAX, RATIO_FREE_BYTES + RATIO_MAX * zip_bytes):
+        raise _unsafe(f"its {zip_bytes:,} bytes decompress to {size:,}: the limit is 256 MiB or a ratio of {RATIO_MAX}")
     return size
 
 
 def _check_name(name: str) -> None:
+    """Raises Refusal unless the name is a printable relative path of limited length that stays in the bundle."""
     parts = name.split("/")
     is_long = len(parts) > DEPTH_MAX or len(name.encode()) > 1024 or any(len(part.encode()) > 255 for part in parts)
     if is_long or "\\" in name or not name.isprintable() or any(part in ("", ".", "..") for part in parts):
         raise _unsafe(f"{name} is not a path inside it")
 
 
-def _unsafe(why: str) -> Refusal:
-    return bad_request(f"the bundle is refused: {why}: send a zip of plain files, such as JOB.py and its modules")
+def _unsafe(problem: str) -> Refusal:
+    return bad_request(f"the bundle is refused: {problem}: send a zip of plain files, such as JOB.py and its modules")
 
 
 def _entries_at_most(path: str) -> int:
+    """Returns an upper bound on a zip's entry count without parsing it, by counting entry signatures."""
     with open(path, "rb") as file:
         return sum([piece.count(_ENTRY) + 1 for piece in iter(lambda: file.read(1 << 20), b"")])
 
@@ -209,10 +212,10 @@ def _age_s(path: str) -> float:
 
 def _bytes_in(folder: str) -> int:
     total = 0
-    for place, _, names in os.walk(folder):
+    for directory, _, names in os.walk(folder):
         for name in names:
-            with contextlib.suppress(FileNotFoundError):  # an upload has ended
-                total += os.lstat(os.path.join(place, name)).st_size
+            with contextlib.suppress(FileNotFoundError):  # a finished upload removed its temporary file
+                total += os.lstat(os.path.join(directory, name)).st_size
     return total
 
 

@@ -1,7 +1,8 @@
-"""What has changed lately, for server-sent events.
+"""Buffers recent job changes for server-sent events.
 
-An event is the whole new state of a job, so only the last one of each job matters. A listener has nothing but the
-number of the last event that it got: one that does not read takes no memory, and gets only the newest states later.
+An event carries the whole new state of a job, so only the latest event per job is kept. A listener's only state is the
+number of the last event it received. A stalled listener therefore uses no memory, and later gets only the newest
+states.
 """
 
 from __future__ import annotations
@@ -21,55 +22,55 @@ KEPT_MAX = 2000
 
 
 class Changes:
-    """See the module.
+    """A bounded feed with the latest event of each job.
 
     Attributes:
-        number: of the last event.
-        is_closed: whether the service ends, and with it all listeners.
+        number: the sequence number of the latest event.
+        is_closed: whether the service is shutting down, which ends all listeners.
     """
 
     def __init__(self) -> None:
-        self._life = os.urandom(4).hex()  # numbers of an earlier service say nothing
+        self._life = os.urandom(4).hex()  # invalidates event IDs from before a restart
         self._events: OrderedDict[str, tuple[int, bytes]] = OrderedDict()  # by job, the newest last
         self._forgotten = 0
         self.number = 0
         self._changed = asyncio.Event()
         self.is_closed = False
 
-    def tell(self, identity: str, kind: str, content: object) -> None:
-        """Adds an event about a job."""
+    def tell(self, job_id: str, kind: str, content: object) -> None:
+        """Publishes an event about a job, replacing its previous event, and wakes the listeners."""
         self.number += 1
-        self._events[identity] = self.number, self.frame(kind, content)
-        self._events.move_to_end(identity)
+        self._events[job_id] = self.number, self.frame(kind, content)
+        self._events.move_to_end(job_id)
         if len(self._events) > KEPT_MAX:
             self._forgotten = self._events.popitem(last=False)[1][0]
         self._wake()
 
     def frame(self, kind: str, content: object) -> bytes:
-        """Returns the bytes of an event that has the present number."""
+        """Encodes a server-sent event with the current sequence number."""
         head = f"id: {self._life}-{self.number}\nevent: {kind}\ndata: "
         return head.encode() + msgspec.json.encode(content) + b"\n\n"
 
     def number_of(self, last_event_id: str) -> int | None:
-        """Returns the number in the ID of an event; None if it is not of this service."""
-        life, _, number = last_event_id.partition("-")
-        is_ours = life == self._life and number.isascii() and number.isdigit() and len(number) < 20
+        """Returns the sequence number in an event ID, or None if this service instance did not issue the ID."""
+        instance_id, _, number = last_event_id.partition("-")
+        is_ours = instance_id == self._life and number.isascii() and number.isdigit() and len(number) < 20
         return int(number) if is_ours and int(number) <= self.number else None
 
     def since(self, number: int, jobs: Collection[str]) -> bytes | None:
-        """Returns the events behind a number, of some jobs or else of all; None if some are forgotten."""
+        """Returns the encoded events after ``number`` for ``jobs`` (all if empty), or None if some were evicted."""
         if number < self._forgotten:
             return None
         frames = []
-        for identity, (its, frame) in reversed(self._events.items()):
-            if its <= number:
+        for job_id, (event_number, frame) in reversed(self._events.items()):
+            if event_number <= number:
                 break
-            if not jobs or identity in jobs:
+            if not jobs or job_id in jobs:
                 frames.append(frame)
         return b"".join(reversed(frames))
 
     async def wait(self, number: int, seconds: float) -> None:
-        """Returns when there is an event behind a number, when the service ends, or after some time."""
+        """Waits up to ``seconds`` for an event after ``number``, or for the service to shut down."""
         if number == self.number and not self.is_closed:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(seconds):

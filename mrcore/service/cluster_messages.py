@@ -1,7 +1,7 @@
-"""What the API gives about the cluster; see :mod:`mrcore.service.messages`.
+"""API response types that describe the cluster; see :mod:`mrcore.service.messages`.
 
-``GET cluster`` gives a :class:`Cluster`, and ``GET cluster/workers`` a :class:`WorkerList`. If the coordinator does not
-answer, both give the problem ``cluster_unreachable`` (502).
+``GET cluster`` returns a :class:`Cluster`, and ``GET cluster/workers`` a :class:`WorkerList`. If the coordinator does
+not respond, both return the problem ``cluster_unreachable`` (502).
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ class Machine(Struct, frozen=True, kw_only=True):
     """The machine of the service.
 
     Attributes:
-        build: the versions of mrcore and Python, and the kind of machine.
+        build: the versions of mrcore and Python, and the CPU architecture.
         load: the one-minute load average.
-        memory_bytes: for all jobs, as ``--memory`` says.
-        memory_reserved_bytes: of that, for the jobs that run.
-        memory_free_bytes: what the system has available now.
-        running: jobs, of at most ``running_max``.
-        queued: jobs.
+        memory_bytes: the memory budget for all jobs, set by ``--memory``.
+        memory_reserved_bytes: the part of the budget that running jobs have reserved.
+        memory_free_bytes: the memory currently available on the system.
+        running: the number of running jobs, at most ``running_max``.
+        queued: the number of queued jobs.
     """
 
     host: str
@@ -48,11 +48,11 @@ class ClusterWorker(Struct, frozen=True, kw_only=True):
 
     Attributes:
         state: ``live``, ``avoided``, ``draining``, ``suspended``, ``absent``, ``lost`` or ``evicted``.
-        busy: slots that attempts hold.
-        disk_used_bytes: of its files; null: not reported.
+        busy: the number of slots in use.
+        disk_used_bytes: the size of its files, or null if not reported.
         disk_free_bytes: space left for its files.
-        addresses: of its data port.
-        clock_ahead_ms: of the coordinator's clock.
+        addresses: the addresses of its data port.
+        clock_ahead_ms: how far its clock is ahead of the coordinator's.
         evidence: why it was evicted.
     """
 
@@ -87,10 +87,10 @@ class ClusterJob(Struct, frozen=True, kw_only=True):
     """A job on the coordinator, submitted by this service or by another driver.
 
     Attributes:
-        name: as ``mrcore cluster cancel`` takes it.
+        name: the name to pass to ``mrcore cluster cancel``.
         driver: ``here``, ``away`` or ``detached``.
-        running: attempts.
-        waits: why no worker can run its tasks; empty: one can.
+        running: the number of running attempts.
+        waits: why no worker can run its tasks, or empty if a worker can.
     """
 
     name: str
@@ -102,7 +102,7 @@ class ClusterJob(Struct, frozen=True, kw_only=True):
 
 
 class ClusterCoordinator(Struct, frozen=True):
-    """One of several coordinators. It lacks ``behind`` entries of the log; null: it does not answer."""
+    """A coordinator replica. ``behind`` is the number of log entries that it lacks, or null if it is unreachable."""
 
     address: str
     leads: bool
@@ -131,9 +131,9 @@ class RingSeat(Struct, frozen=True):
     """A host in the ring.
 
     Attributes:
-        place: 16 hexadecimal digits.
-        share: of all keys, those that it owns, from 0 to 1.
-        predecessor: empty: it has not answered.
+        place: its position on the ring, as 16 hexadecimal digits.
+        share: the fraction of all keys that it owns, from 0 to 1.
+        predecessor: empty if the host has not responded.
     """
 
     place: str
@@ -144,7 +144,7 @@ class RingSeat(Struct, frozen=True):
 
 
 class Ring(Struct, frozen=True):
-    """The Chord ring. It is empty while fewer than ``hosts_min`` hosts have workers. ``fault`` is what is wrong."""
+    """The Chord ring, empty while fewer than ``hosts_min`` hosts have workers. ``fault`` describes any problem."""
 
     hosts: int
     hosts_min: int
@@ -165,7 +165,7 @@ class ClusterDataset(Struct, frozen=True):
 
     Attributes:
         replicas: the target number of copies of each part.
-        least: copies of the part that has the fewest.
+        least: the lowest number of copies of any part.
         holders: null for all but the 50 newest datasets.
     """
 
@@ -179,13 +179,13 @@ class ClusterDataset(Struct, frozen=True):
 
 
 class Cluster(Struct, kw_only=True):
-    """Where jobs run. Without a ``coordinator``, that is ``machine``, and all else is empty.
+    """The cluster that runs the jobs. Without a ``coordinator``, jobs run on ``machine`` and the rest is empty.
 
     Attributes:
-        coordinator: as ``--coordinator`` says.
-        at: when it responded. ``members``, ``ring`` and ``datasets`` may be some seconds older.
-        coordinators: empty if there is only one, and ``log`` is null then.
-        missing: why there is no data for ``members``, ``ring`` or ``datasets``, by that name.
+        coordinator: the value of ``--coordinator``.
+        at: when the coordinator responded. ``members``, ``ring`` and ``datasets`` may be some seconds older.
+        coordinators: empty if there is only one, in which case ``log`` is null.
+        missing: why there is no data for ``members``, ``ring`` or ``datasets``, keyed by field name.
     """
 
     at: str

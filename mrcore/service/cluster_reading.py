@@ -1,4 +1,4 @@
-"""Makes what the API says of the cluster out of a line of the command, and what it says of this machine."""
+"""Builds the API's description of this machine, and of the cluster from a ``mrcore cluster watch`` snapshot."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _PLACES = 1 << 64
 
 
 async def machine_of(service: Service) -> Machine:
-    """Returns the machine of the service as it is now."""
+    """Returns the current resources and load of the service's machine."""
     settings = service.settings
     paths = [*service.lines.allowed.folders, service.folder]
     disks, free = await asyncio.to_thread(lambda: (list(map(_disk_of, paths)), available_memory()))
@@ -54,76 +54,89 @@ async def machine_of(service: Service) -> Machine:
     )
 
 
-def cluster_of(look: Look, machine: Machine, coordinator: str) -> Cluster:
-    """Returns all about a cluster but its single workers."""
+def cluster_of(snapshot: Look, machine: Machine, coordinator: str) -> Cluster:
+    """Returns the API's description of a cluster snapshot, with the workers summed per host."""
     hosts: dict[str, list[ClusterWorker]] = {}
-    for worker in workers_of(look):
+    for worker in workers_of(snapshot):
         if worker.state not in _GONE:
             hosts.setdefault(worker.host, []).append(worker)
-    members = [ClusterMember(one.name, one.host, one.status, time_text(one.since), one.in_ring) for one in look.members]
+    members = [
+        ClusterMember(member.name, member.host, member.status, time_text(member.since), member.in_ring)
+        for member in snapshot.members
+    ]
     datasets = [
         ClusterDataset(
-            one.name, time_text(one.written_ms / 1000), one.parts, one.size_bytes, one.replicas, one.least, one.holders
+            dataset.name,
+            time_text(dataset.written_ms / 1000),
+            dataset.parts,
+            dataset.size_bytes,
+            dataset.replicas,
+            dataset.least,
+            dataset.holders,
         )
-        for one in look.datasets
+        for dataset in snapshot.datasets
     ]
     return Cluster(
-        at=time_text(look.at),
+        at=time_text(snapshot.at),
         machine=machine,
         coordinator=coordinator,
-        jobs=look.jobs,
+        jobs=snapshot.jobs,
         hosts=[_host_of(name, hosts[name]) for name in sorted(hosts)],
-        coordinators=look.coordinators,
-        log=look.log,
+        coordinators=snapshot.coordinators,
+        log=snapshot.log,
         members=members,
-        ring=look.ring and _with_shares(look.ring),
+        ring=snapshot.ring and _with_shares(snapshot.ring),
         datasets=datasets,
-        missing=look.missing,
+        missing=snapshot.missing,
     )
 
 
-def workers_of(look: Look) -> list[ClusterWorker]:
+def workers_of(snapshot: Look) -> list[ClusterWorker]:
     """Returns the workers of a cluster."""
-    evidence = {one.worker: one.evidence for one in look.evictions}
+    evidence = {eviction.worker: eviction.evidence for eviction in snapshot.evictions}
     return [
         ClusterWorker(
-            name=one.name,
-            host=one.host,
-            state=one.state,
-            slots=one.slots,
-            busy=one.busy,
-            memory_bytes=one.memory_bytes,
-            build=one.build,
-            disk_used_bytes=one.disk[0] if one.disk else None,
-            disk_free_bytes=one.disk[1] if one.disk else None,
-            addresses=one.addresses,
-            clock_ahead_ms=one.clock_ahead_ms,
-            evidence=evidence.get(one.name),
+            name=worker.name,
+            host=worker.host,
+            state=worker.state,
+            slots=worker.slots,
+            busy=worker.busy,
+            memory_bytes=worker.memory_bytes,
+            build=worker.build,
+            disk_used_bytes=worker.disk[0] if worker.disk else None,
+            disk_free_bytes=worker.disk[1] if worker.disk else None,
+            addresses=worker.addresses,
+            clock_ahead_ms=worker.clock_ahead_ms,
+            evidence=evidence.get(worker.name),
         )
-        for one in look.workers
+        for worker in snapshot.workers
     ]
 
 
 def _host_of(name: str, workers: list[ClusterWorker]) -> ClusterHost:
-    used = [one.disk_used_bytes for one in workers if one.disk_used_bytes is not None]
-    free = [one.disk_free_bytes for one in workers if one.disk_free_bytes is not None]
+    used = [worker.disk_used_bytes for worker in workers if worker.disk_used_bytes is not None]
+    free = [worker.disk_free_bytes for worker in workers if worker.disk_free_bytes is not None]
     return ClusterHost(
         name=name,
         workers=len(workers),
-        slots=sum([one.slots for one in workers]),
-        busy=sum([one.busy for one in workers]),
-        memory_bytes=sum([one.memory_bytes for one in workers]),
+        slots=sum([worker.slots for worker in workers]),
+        busy=sum([worker.busy for worker in workers]),
+        memory_bytes=sum([worker.memory_bytes for worker in workers]),
         disk_used_bytes=sum(used) if used else None,
         disk_free_bytes=min(free, default=None),
-        builds=sorted({one.build for one in workers}),
+        builds=sorted({worker.build for worker in workers}),
     )
 
 
 def _with_shares(ring: Ring) -> Ring:
-    """A seat owns the keys behind the place before it, up to its own."""
-    places = [int(one.place, 16) for one in ring.seats]
-    shares = [((place - places[at - 1]) % _PLACES or _PLACES) / _PLACES for at, place in enumerate(places)]
-    seats = [msgspec.structs.replace(one, share=round(share, 6)) for one, share in zip(ring.seats, shares, strict=True)]
+    """Returns the ring with each host's share of the keys: those after the previous position, up to its own."""
+    positions = [int(seat.place, 16) for seat in ring.seats]
+    shares = [
+        ((position - positions[index - 1]) % _PLACES or _PLACES) / _PLACES for index, position in enumerate(positions)
+    ]
+    seats = [
+        msgspec.structs.replace(seat, share=round(share, 6)) for seat, share in zip(ring.seats, shares, strict=True)
+    ]
     return msgspec.structs.replace(ring, seats=seats)
 
 

@@ -1,7 +1,7 @@
-"""Knows the cluster through one ``mrcore cluster watch``, which runs only while somebody looks.
+"""Monitors the cluster through one ``mrcore cluster watch`` process, which runs only while there are requests.
 
-All callers share its last line, so a look costs no process and no question. If the service is killed, the command ends
-at its next line, because nobody reads it.
+The command prints one snapshot per line. All callers share the latest snapshot, so a request starts no process and
+sends no query. If the service is killed, the command exits when it next writes to the closed pipe.
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from mrcore.service.refusal import Refusal
 
 EVERY_S = 2.0
 IDLE_S = 30.0
-"""How often the command asks, and for how long after the last look."""
+"""The command's polling interval, and how long it keeps running after the last request."""
 FRESH_S = 6.0
 PATIENCE_S = 8.0
-"""A caller waits for a new line if the last one is older than the first time, but no longer than the second."""
+"""If the latest snapshot is older than ``FRESH_S``, a caller waits up to ``PATIENCE_S`` for a new one."""
 LINE_BYTES_MAX = 64 << 20
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
 
 
 class SeenWorker(msgspec.Struct, frozen=True):
-    """A worker in a line; see :class:`mrcore.service.cluster_messages.ClusterWorker`."""
+    """A worker in a snapshot; see :class:`mrcore.service.cluster_messages.ClusterWorker`."""
 
     name: str
     host: str
@@ -51,7 +51,7 @@ class SeenEviction(msgspec.Struct, frozen=True):
 
 
 class SeenMember(msgspec.Struct, frozen=True):
-    """A member in a line."""
+    """An entry of the membership list in a snapshot."""
 
     name: str
     host: str
@@ -61,7 +61,7 @@ class SeenMember(msgspec.Struct, frozen=True):
 
 
 class SeenDataset(msgspec.Struct, frozen=True):
-    """A dataset in a line."""
+    """A cluster dataset in a snapshot."""
 
     name: str
     written_ms: Annotated[int, msgspec.Meta(ge=0, le=10**14)]
@@ -73,7 +73,7 @@ class SeenDataset(msgspec.Struct, frozen=True):
 
 
 class Look(msgspec.Struct, frozen=True):
-    """A line of the command."""
+    """A snapshot of the cluster: one line of output from ``mrcore cluster watch``."""
 
     at: _Time = 0.0
     error: str = ""
@@ -89,10 +89,10 @@ class Look(msgspec.Struct, frozen=True):
 
 
 class ClusterWatch:
-    """See the module. All calls are made on the event loop.
+    """Provides recent cluster snapshots, running ``mrcore cluster watch`` on demand. Must be used on the event loop.
 
     Args:
-        options: with which a command reaches the cluster.
+        options: the command-line options for connecting to the cluster.
     """
 
     def __init__(self, options: tuple[str, ...]) -> None:
@@ -104,10 +104,10 @@ class ClusterWatch:
         self._looked_s = 0.0
 
     async def look(self) -> Look:
-        """Returns the cluster as it was a few seconds ago at most.
+        """Returns a snapshot of the cluster that is at most a few seconds old.
 
         Raises:
-            Refusal: it does not answer.
+            Refusal: the cluster does not respond.
         """
         self._looked_s = time.monotonic()
         last = self._last
@@ -119,25 +119,25 @@ class ClusterWatch:
                     await self._heard.wait()
                 last = self._last
         if last is None or last.error:
-            why = last.error if last else f"no answer within {PATIENCE_S:g} s: see 'mrcore cluster show'"
-            raise Refusal(502, "cluster_unreachable", f"cannot see the cluster: {why}", {"Retry-After": "5"})
+            cause = last.error if last else f"no answer within {PATIENCE_S:g} s: see 'mrcore cluster show'"
+            raise Refusal(502, "cluster_unreachable", f"cannot see the cluster: {cause}", {"Retry-After": "5"})
         return last
 
     async def run(self) -> None:
-        """Works until it is cancelled."""
+        """Runs the watch command whenever snapshots are requested, until cancelled."""
         while await self._wanted.wait():
             try:
-                trouble = await self._follow()
+                failure = await self._follow()
             except OSError as error:
-                trouble = f"cannot start a process: {reason(error)}: try again"
-            if trouble:
-                self._hear(Look(error=trouble))
+                failure = f"cannot start a process: {reason(error)}: try again"
+            if failure:
+                self._hear(Look(error=failure))
                 await asyncio.sleep(EVERY_S)
-            if time.monotonic() - self._looked_s > PATIENCE_S:  # else somebody may be waiting
+            if time.monotonic() - self._looked_s > PATIENCE_S:  # otherwise a caller may still be waiting
                 self._wanted.clear()
 
     async def _follow(self) -> str:
-        """Runs the command until nobody looks any more. Returns why it has ended before; empty: it has not."""
+        """Reads snapshots from the command until requests stop. Returns an error message if it failed, otherwise ""."""
         process = await asyncio.create_subprocess_exec(
             sys.executable,
             "-P",
@@ -153,17 +153,17 @@ class ClusterWatch:
             limit=LINE_BYTES_MAX,
         )
         assert process.stdout is not None
-        said = "'mrcore cluster watch' has ended: try again"
+        last_message = "'mrcore cluster watch' has ended: try again"
         try:
             while time.monotonic() - self._looked_s < IDLE_S:
                 async with asyncio.timeout(IDLE_S):
                     line = await process.stdout.readline()
                 if not line:
-                    return said
+                    return last_message
                 if line.startswith(b"{"):
                     self._hear(msgspec.json.decode(line, type=Look))
                 else:
-                    said = line.decode(errors="replace").strip().removeprefix("mrcore: ") or said
+                    last_message = line.decode(errors="replace").strip().removeprefix("mrcore: ") or last_message
         except (TimeoutError, ValueError, msgspec.MsgspecError) as error:
             return f"no valid output from 'mrcore cluster watch': {str(error) or 'it is silent'}: try again"
         finally:
@@ -172,8 +172,8 @@ class ClusterWatch:
             await process.communicate()
         return ""
 
-    def _hear(self, look: Look) -> None:
-        self._last = look
+    def _hear(self, snapshot: Look) -> None:
+        self._last = snapshot
         self._heard_s = time.monotonic()
-        self._heard.set()  # which wakes all that wait now
+        self._heard.set()  # wakes all current waiters
         self._heard.clear()
