@@ -32,9 +32,8 @@ PARTITIONS_MAX = 256
 SLOW = 1.5
 LARGE = 1.5
 SLOW_LEAST_S = 0.05  # minimum excess over the median; less is noise
-# the system counts processor time in steps of 10 ms
 USAGE_MAX = 500
-SAMPLE_LEAST_S = 0.05
+SAMPLE_LEAST_S = 0.05  # the kernel counts CPU time in steps of 10 ms
 _ROW_MAX = 0xFFFF_FFFF
 
 
