@@ -1,6 +1,6 @@
 """Turns a submission into the command line that runs it, or refuses it.
 
-Each value is joined to its option by ``=``, and each path is absolute, so no text of a submitter can become an option.
+Each value is joined to its option by ``=``, and each path is absolute, so submitted text cannot inject an option.
 """
 
 from __future__ import annotations
@@ -34,23 +34,28 @@ FIELDS = {"output": "output", "reducers": "reducers", "combiner": "combiner", "w
           "memory": "resources.memory"}  # fmt: skip
 """Options of the command that are fields of a submission."""
 CODE_VERBS = ("score", "rewrite", "streaming")
-"""Verbs that only a service which takes code runs. Unlike ``run``, they could call anything from under --jobs-dir."""
+"""Verbs that need a service that accepts uploaded code. Unlike ``run``, they could call anything under --jobs-dir."""
 FILE_VERBS = ("run", "score", "rewrite")
 """Verbs that load a Python file."""
 WORDS_BYTES_MAX = 1 << 20
-_DATASET = re.compile(r"cluster:(?!.*/\.\.(?:/|$))[^/].*", re.DOTALL)  # the command prefers a folder of such a name
+# No ".." segments: the command prefers a local directory with this name, if there is one.
+_DATASET = re.compile(r"cluster:(?!.*/\.\.(?:/|$))[^/].*", re.DOTALL)
 _OF_STORES = re.compile(
     r"(?i)(AWS|AZURE|BOTO|FSSPEC|GCE|GOOGLE|HADOOP|HDFS|HF|IDENTITY|MSI|SSL_CERT)_.*|.*_(PROXY|CA_BUNDLE)"
     r"|(XDG_CONFIG_)?HOME"
 )
-"""Variables that may tell the client of a store where to send the service's credentials."""
+"""Environment variables that could make an object store client send the service's credentials elsewhere."""
 _OF_SERVERS = re.compile(r"(?i)PG.*|MRCORE_KAFKA_CONFIG|KRB5.*|(OPEN)?SSL_.*|.*_(PROXY|CA_BUNDLE)|HOME")
-"""The same for the clients of brokers, registries and databases."""
+"""Environment variables that could redirect the clients of brokers, registries and databases."""
+# Variables with which submitters supply their own store credentials, which is allowed.
 _OWN_KEYS = re.compile(r".*_(KEY|KEY_ID|TOKEN)")
 
 
 class CommandLines:
-    """See the module. Its methods use the disk, so they belong on a thread. They raise Refusal, or OSError."""
+    """Validates submissions and builds their command lines.
+
+    Its methods access the disk, so call them off the event loop. They raise Refusal or OSError.
+    """
 
     takes_urls = True
 
@@ -60,89 +65,99 @@ class CommandLines:
         self.allowed = Allowed(settings.roots, takes_urls=self.takes_urls)
 
     def of(self, job: Submission, who: Submitter) -> tuple[list[str], int]:
-        """Returns the words of a job's command, and the bytes of memory that it takes of this machine."""
+        """Returns a job's command-line arguments, and the bytes of memory to reserve for it on this machine."""
         settings = self._settings
         refuse_secrets([job.name, job.file, job.cwd, job.output, *job.inputs, *job.arguments, *job.options.values()])
-        known = settings.grammar.verbs.get(job.verb)
-        if known is None:
+        verb_options = settings.grammar.verbs.get(job.verb)
+        if verb_options is None:
             raise bad_request(f"no verb {job.verb!r} for a job: write one of {', '.join(settings.grammar.verbs)}")
         if job.verb in CODE_VERBS:
             self.check_bundles()
-        job = msgspec.structs.replace(job, options=_by_long_names(job.options, known))
-        executor = job.options.get("executor", "cluster" if settings.cluster and "executor" in known else "local")
+        job = msgspec.structs.replace(job, options=_by_long_names(job.options, verb_options))
+        executor = job.options.get(
+            "executor", "cluster" if settings.cluster and "executor" in verb_options else "local"
+        )
         if executor not in (["local", "cluster"] if settings.cluster else ["local"]):
             raise bad_request(f"executor {executor!r}: this service was not started with it: omit it")
         is_local = executor == "local"
         try:
             memory = self._memory(job, is_local=is_local)
-            words = [job.verb, *self._options(job.options, known), *self._fields(job, who, is_local=is_local)]
-            self._check_written_folders(job, known, who)
+            words = [job.verb, *self._options(job.options, verb_options), *self._fields(job, who, is_local=is_local)]
+            self._check_written_folders(job, verb_options, who)
             words += [f"--memory={memory}"] if memory else []
             words += [] if is_local else ["--executor=cluster", *settings.cluster]
-            words += self._places(job, known, is_local=is_local)
+            words += self._places(job, verb_options, is_local=is_local)
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
-                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a folder instead of its files")
+                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a directory instead of its files")
             inputs = settings.grammar.check(words)
-            for path in inputs if job.verb == "streaming" else ():  # which makes several of one with commas or braces
+            # Streaming expands commas and braces into more paths.
+            for path in inputs if job.verb == "streaming" else ():
                 self._job_input(path, is_local=is_local)
         except UsageError as error:
             raise bad_request(str(error)) from error
         return words, memory if is_local else 0
 
     def _memory(self, job: Submission, *, is_local: bool) -> int:
-        most = self._settings.memory
-        asked = job.resources.memory
-        if asked is None:
-            return most // self._settings.running_max if is_local else 0
-        memory = parse_size(asked)
-        if not memory or (is_local and memory > most):
-            raise UsageError(f"memory {asked}: this service has {show_size(most)} for all jobs: ask for less")
+        """Returns the job's memory budget: as requested, otherwise an equal share of the machine, or 0 on a cluster."""
+        memory_max = self._settings.memory
+        requested = job.resources.memory
+        if requested is None:
+            return memory_max // self._settings.running_max if is_local else 0
+        memory = parse_size(requested)
+        if not memory or (is_local and memory > memory_max):
+            raise UsageError(f"memory {requested}: this service has {show_size(memory_max)} for all jobs: ask for less")
         return memory
 
-    def _options(self, options: Mapping[str, Value], known: Mapping[str, Option]) -> Iterator[str]:
-        if options.get("format") == "avro" and "registry" not in options:  # the job would use that of its settings
+    def _options(self, options: Mapping[str, Value], verb_options: Mapping[str, Option]) -> Iterator[str]:
+        """Validates the submitted options, and yields them as command-line arguments."""
+        # Without the option, the job would use the registry in its settings.
+        if options.get("format") == "avro" and "registry" not in options:
             raise UsageError("the format avro needs a schema registry: name an allowed one as the option registry")
-        for given, value in options.items():
-            name = given.replace("_", "-")
-            if name in FIELDS and name not in known:
+        for raw_name, value in options.items():
+            name = raw_name.replace("_", "-")
+            if name in FIELDS and name not in verb_options:
                 raise UsageError(f"{name} is not an option here: use the field {FIELDS[name]}")
             if name in ("store", "kafka-config"):
-                what = "stores" if name == "store" else "Kafka's clients"
+                subject = "stores" if name == "store" else "Kafka's clients"
                 remedy = f"remove it, and ask for 'mrcore serve --{name}'"
-                raise UsageError(f"a submission cannot configure {what}: {remedy}")
-            if name not in known:
-                raise UsageError(f"no option {given!r}{did_you_mean(name, known) or ': see /api/v1/verbs'}")
-            flag = known[name].flag
-            kind = known[name].kind
+                raise UsageError(f"a submission cannot configure {subject}: {remedy}")
+            if name not in verb_options:
+                raise UsageError(f"no option {raw_name!r}{did_you_mean(name, verb_options) or ': see /api/v1/verbs'}")
+            flag = verb_options[name].flag
+            kind = verb_options[name].kind
             if (kind == "switch") != isinstance(value, bool) or (
                 isinstance(value, list) and kind not in ("list", "paths")
             ):
-                wanted = "true or false" if kind == "switch" else "a string or a number"
-                raise UsageError(f"option {given}: {value!r}: write {wanted}")
+                expected = "true or false" if kind == "switch" else "a string or a number"
+                raise UsageError(f"option {raw_name}: {value!r}: write {expected}")
             if kind == "switch":
                 yield from [flag] if value else []
             elif kind in ("path", "paths"):
                 for path in value if isinstance(value, list) else [str(value)]:
-                    yield from [f"{flag}={one}" for one in values_of(self.allowed, name, known[name], path)]
+                    yield from [
+                        f"{flag}={resolved_path}"
+                        for resolved_path in values_of(self.allowed, name, verb_options[name], path)
+                    ]
             elif name == "registry":
                 yield f"{flag}={self.allowed.servers.registry(str(value))}"
             elif name == "group":
                 yield f"{flag}={self.allowed.servers.group(str(value))}"
             elif flag and name != "executor":
-                yield from [f"{flag}={one}" for one in (value if isinstance(value, list) else [value])]
+                yield from [f"{flag}={item}" for item in (value if isinstance(value, list) else [value])]
 
-    def _check_written_folders(self, job: Submission, known: Mapping[str, Option], who: Submitter) -> None:
-        """Applies the rules for outputs to other folders that the job makes, such as that of its reports."""
+    def _check_written_folders(self, job: Submission, verb_options: Mapping[str, Option], submitter: Submitter) -> None:
+        """Applies the output checks to other directories that the job writes, such as its report directory."""
         for name, value in job.options.items():
-            if known[name.replace("_", "-")].use == "folder written":
-                self._output(job, who, str(value), is_local=True)
+            if verb_options[name.replace("_", "-")].use == "folder written":
+                self._output(job, submitter, str(value), is_local=True)
 
-    def _fields(self, job: Submission, who: Submitter, *, is_local: bool) -> Iterator[str]:
+    def _fields(self, job: Submission, submitter: Submitter, *, is_local: bool) -> Iterator[str]:
+        """Yields the command-line options for the submission's output, reducers, workers and combiner fields."""
         for name, value in (("output", job.output), ("reducers", job.reducers)):
             if value is not None and name not in self._settings.grammar.fields[job.verb]:
                 raise UsageError(f"{job.verb} takes no {name}: omit that field")
         if job.output is not None:
-            yield f"--output={self._output(job, who, job.output, is_local=is_local)}"
+            yield f"--output={self._output(job, submitter, job.output, is_local=is_local)}"
         if job.reducers is not None:
             yield f"--{'numReduceTasks' if job.verb == 'streaming' else 'reducers'}={job.reducers}"
         if job.resources.workers is not None:
@@ -154,31 +169,34 @@ class CommandLines:
                 raise UsageError(f"{job.verb} has no combiner to turn off: omit the field combiner")
             yield "--combiner=off"
 
-    def _output(self, job: Submission, who: Submitter, given: str, *, is_local: bool) -> str:
-        if server_kind(given):
-            return self.allowed.servers.output(given, job.options.get("table"))
+    def _output(self, job: Submission, submitter: Submitter, raw_path: str, *, is_local: bool) -> str:
+        """Checks that the submitter may write an output, and returns its resolved path or URL."""
+        if server_kind(raw_path):
+            return self.allowed.servers.output(raw_path, job.options.get("table"))
         replaces = bool(job.options.get("overwrite") or job.options.get("resume"))
-        if not is_local and _DATASET.fullmatch(given):
-            if replaces:  # else only the cluster knows whether the name is free
-                check_place(who, given)
-            return given
-        path = self.allowed.resolve_output(given)
-        if is_url(path):  # only the job can ask the store what is there, and so whether it still has an owner
+        if not is_local and _DATASET.fullmatch(raw_path):
+            if replaces:  # otherwise only the cluster knows whether the name is free
+                check_place(submitter, raw_path)
+            return raw_path
+        path = self.allowed.resolve_output(raw_path)
+        if is_url(path):  # only the job can check whether the objects exist, and so still have an owner
             return path
-        check_place(who, path, replaces=replaces)
-        if not replaces and is_job_running(os.fsencode(path)):  # with those options, it may be over when this one runs
-            error = job_is_running(os.fsencode(given), "output", "the option overwrite")
+        check_place(submitter, path, replaces=replaces)
+        # With overwrite or resume, the other job may have ended by the time this one starts.
+        if not replaces and is_job_running(os.fsencode(path)):
+            error = job_is_running(os.fsencode(raw_path), "output", "the option overwrite")
             raise Refusal(409, "output_exists", str(error))
         if not replaces and _has_content(path):
             remedy = "name another one, or replace it with the option overwrite"
-            raise Refusal(409, "output_exists", f"output exists: {given}: {remedy}")
-        return path + ("/" if given.endswith("/") else "")  # which says that a name such as counts.txt means a folder
+            raise Refusal(409, "output_exists", f"output exists: {raw_path}: {remedy}")
+        # The slash marks a name such as counts.txt as a directory.
+        return path + ("/" if raw_path.endswith("/") else "")
 
-    def _places(self, job: Submission, known: Mapping[str, Option], *, is_local: bool) -> list[str]:
-        """Returns the words that have no option."""
-        words = [str(job.options.get(name, "")) for name, option in known.items() if not option.flag]
+    def _places(self, job: Submission, verb_options: Mapping[str, Option], *, is_local: bool) -> list[str]:
+        """Returns the end of the command line: attachments, the job file, inputs and other positional arguments."""
+        words = [str(job.options.get(name, "")) for name, option in verb_options.items() if not option.flag]
         if not all(word.isascii() and word.isdigit() for word in words):
-            names = ", ".join([name for name, option in known.items() if not option.flag])
+            names = ", ".join([name for name, option in verb_options.items() if not option.flag])
             raise UsageError(f"{job.verb} needs a number: write it as the option {names}")
         self._check_code_fields(job)
         if job.verb != "run" and not job.inputs:
@@ -186,37 +204,38 @@ class CommandLines:
         if job.verb == "grep" and not (job.options.get("file") or job.options.get("regexp", []) != []):
             raise UsageError("grep needs a pattern: write it as the option regexp, or name a file of them as file")
         if job.verb == "mix":
-            return [self._weighted_input(one, is_local=is_local) for one in job.inputs]
-        inputs = [self._job_input(one, is_local=is_local) for one in job.inputs]
+            return [self._weighted_input(path, is_local=is_local) for path in job.inputs]
+        inputs = [self._job_input(path, is_local=is_local) for path in job.inputs]
         if job.verb == "streaming":
-            return [*self._attachments(job), *self._shipped(job), *[f"--input={one}" for one in inputs]]
+            return [*self._attachments(job), *self._shipped(job), *[f"--input={path}" for path in inputs]]
         if job.verb not in FILE_VERBS:
             return [*words, *inputs]
         file = self.job_file(job)
         return [*self._attachments(job), file, *inputs, "--", *job.arguments]
 
     def _check_code_fields(self, job: Submission) -> None:
-        """Refuses fields about code that the verb has no use for."""
+        """Raises UsageError if the submission has code-related fields that its verb does not use."""
         has_bundle = job.verb in (*FILE_VERBS, "streaming")
         if (not has_bundle and (job.file or job.bundle)) or (job.verb not in FILE_VERBS and job.arguments):
-            what = "arguments" if has_bundle else "file, bundle or arguments"
-            raise UsageError(f"{job.verb} takes no {what}: omit them, or use the verb run")
+            fields = "arguments" if has_bundle else "file, bundle or arguments"
+            raise UsageError(f"{job.verb} takes no {fields}: omit them, or use the verb run")
         if job.env and job.verb not in ("run", "streaming"):
             raise UsageError("env requires the verb run or streaming: omit it")
         if job.files and (job.bundle is None or job.verb != "run"):
             raise UsageError("files requires a bundle and the verb run: omit it")
-        if job.cwd is not None and (job.bundle is None or "\0" in job.cwd):  # code could go to any folder by itself
+        # Only with a bundle, since uploaded code could change to any directory anyway.
+        if job.cwd is not None and (job.bundle is None or "\0" in job.cwd):
             raise UsageError("cwd requires a bundle, and must not contain a NUL: omit it")
         if job.cwd is not None and job.verb == "streaming":  # relative paths are checked from the first root
             raise UsageError("streaming runs its programs in a directory of their own: omit cwd")
 
-    def _job_input(self, given: str, *, is_local: bool) -> str:
-        return given if not is_local and _DATASET.fullmatch(given) else self._input(given)
+    def _job_input(self, raw_path: str, *, is_local: bool) -> str:
+        return raw_path if not is_local and _DATASET.fullmatch(raw_path) else self._input(raw_path)
 
-    def _weighted_input(self, given: str, *, is_local: bool) -> str:
-        path, _, weight = given.rpartition("=")
+    def _weighted_input(self, source: str, *, is_local: bool) -> str:
+        path, _, weight = source.rpartition("=")
         if not path or not re.fullmatch(r"[0-9.eE+-]+", weight):
-            raise UsageError(f"a source without a weight: {given}: write PATH=WEIGHT, as in web/=0.7")
+            raise UsageError(f"a source has no weight: {source}: write PATH=WEIGHT, as in web/=0.7")
         return f"{self._job_input(path, is_local=is_local)}={weight}"
 
     def _shipped(self, job: Submission) -> list[str]:
@@ -226,19 +245,19 @@ class CommandLines:
         folder = self._bundle_folder(job)
         return [f"--file={os.path.join(folder, name)}" for name in sorted(os.listdir(folder))]
 
-    def _input(self, given: str) -> str:
-        return self.allowed.servers.topic(given) if server_kind(given) else self.allowed.resolve(given)
+    def _input(self, raw_path: str) -> str:
+        return self.allowed.servers.topic(raw_path) if server_kind(raw_path) else self.allowed.resolve(raw_path)
 
     def _attachments(self, job: Submission) -> list[str]:
-        """Returns the options for the variables and data files of a job in Python."""
+        """Validates a job's variables and data files, and returns their ``--env`` and ``--file`` options."""
         if job.env:
             self.check_bundles()  # variables such as LD_PRELOAD would run any code
-        how = "remove it, or give the value to your code under another name"
+        remedy = "remove it, or give the value to your code under another name"
         for name in job.env:
             if self.allowed.prefixes and _OF_STORES.fullmatch(name) and not _OWN_KEYS.fullmatch(name):
-                raise UsageError(f"the variable {name} could change how the service reaches its stores: {how}")
+                raise UsageError(f"the variable {name} could change how the service reaches its stores: {remedy}")
             if self.allowed.servers.roots and _OF_SERVERS.fullmatch(name):
-                raise UsageError(f"the variable {name} could change how the service reaches its servers: {how}")
+                raise UsageError(f"the variable {name} could change how the service reaches its servers: {remedy}")
         paths = []
         for name in job.files:
             folder = os.path.realpath(self._bundle_folder(job))
@@ -256,7 +275,7 @@ class CommandLines:
         return self._bundles.unpack(job.bundle, (job.file or "").partition(":")[0])
 
     def job_file(self, job: Submission) -> str:
-        """Returns ``/PATH/JOB.py[:NAME]`` of a job in Python. It unpacks the bundle."""
+        """Returns ``/PATH/JOB.py[:NAME]`` for a Python job, unpacking its bundle if needed."""
         file, colon, name = (job.file or "").partition(":")
         if not file.endswith(".py") or "\0" in file:
             raise bad_request("no job file: set file to JOB.py or JOB.py:NAME, or use a verb that loads none")
@@ -274,29 +293,30 @@ class CommandLines:
         return path + colon + name
 
     def check_bundles(self) -> None:
-        """Raises Refusal if this service takes no code."""
+        """Raises Refusal if this service does not accept uploaded code."""
         if not self._settings.takes_bundles:
             raise Refusal(403, "no_bundles", "this service takes no code: name a verb, or a file under its --jobs-dir")
 
 
-def _by_long_names(options: Mapping[str, Value], known: Mapping[str, Option]) -> dict[str, Value]:
-    """Replaces the letters of short flags, as in ``{"k": ["2,2n"]}``."""
-    long_names = {option.letter: name for name, option in known.items() if option.letter}
-    if twice := next((name for name in options if long_names.get(name, name) in options.keys() - {name}), None):
-        raise bad_request(f"{twice} and {long_names[twice]} are the same option: omit one of them")
+def _by_long_names(options: Mapping[str, Value], verb_options: Mapping[str, Option]) -> dict[str, Value]:
+    """Returns the options with short flags, as in ``{"k": ["2,2n"]}``, replaced by their long names."""
+    long_names = {option.letter: name for name, option in verb_options.items() if option.letter}
+    if duplicate := next((name for name in options if long_names.get(name, name) in options.keys() - {name}), None):
+        raise bad_request(f"{duplicate} and {long_names[duplicate]} are the same option: omit one of them")
     return {long_names.get(name, name): value for name, value in options.items()}
 
 
 def refuse_secrets(values: Iterable[object]) -> None:
     """Raises Refusal if a part of a submission has a URL with a secret. Every viewer can read submissions."""
     if any(has_secret(str(value)) for value in values):
-        what = "the submission has a URL with a password or a signed query, which all viewers could read"
-        raise bad_request(f"{what}: remove that, or pass the URL to a job in Python as a variable in env")
+        problem = "the submission has a URL with a password or a signed query, which all viewers could read"
+        raise bad_request(f"{problem}: remove that, or pass the URL to a job in Python as a variable in env")
 
 
 def _has_content(path: str) -> bool:
+    """Returns whether the path is a non-empty directory, or exists and is not a directory."""
     try:
         with os.scandir(path) as entries:
             return next(entries, None) is not None
-    except OSError:  # a file, or nothing; what else is wrong, the job says
+    except OSError:  # not a directory, or missing; the job reports any other error
         return os.path.lexists(path) and not os.path.isdir(path)

@@ -1,4 +1,4 @@
-"""Starts processes of the command: for jobs, which outlive the service, and for answers, which it waits for."""
+"""Starts mrcore subprocesses: detached jobs that outlive the service, and short commands that serve a request."""
 
 from __future__ import annotations
 
@@ -19,106 +19,107 @@ if TYPE_CHECKING:
 
 ASKED_MAX = 2
 WAITING_MAX = 30
-"""Commands that run for answers at a time, and that wait for their turn."""
+"""The maximum number of short commands that run at once, and that wait to run."""
 ANSWER_S = 300.0
 _ERROR_BYTES = 4096
 _POLL_S = 0.05  # where the system has no pidfds
 
 
 def start_apart(
-    words: Sequence[str], given: bytes, folder: str, ended: Callable[[int], None]
+    arguments: Sequence[str], stdin_data: bytes, folder: str, on_exit: Callable[[int], None]
 ) -> subprocess.Popen[bytes]:
-    """Starts Python in a session of its own, so that no signal for the service reaches it.
+    """Starts Python in a new session, so that signals for the service do not reach it.
 
     Args:
-        words: for the interpreter.
-        given: its standard input. Unlike its words, other users cannot read this.
-        folder: where it runs.
-        ended: gets its exit status, on the event loop.
+        arguments: the interpreter's arguments.
+        stdin_data: its standard input. Unlike its arguments, other users cannot read this.
+        folder: its working directory.
+        on_exit: called with its exit status, on the event loop.
 
     Raises:
-        OSError: the system has no room for it.
+        OSError: the system lacks the resources for a new process.
     """
-    with open(memfd_create("order"), "w+b") as order:
-        order.write(given)
-        order.seek(0)
-        return start_with_files(words, order.fileno(), subprocess.DEVNULL, folder, ended)
+    with open(memfd_create("order"), "w+b") as stdin_file:
+        stdin_file.write(stdin_data)
+        stdin_file.seek(0)
+        return start_with_files(arguments, stdin_file.fileno(), subprocess.DEVNULL, folder, on_exit)
 
 
 def start_with_files(
-    words: Sequence[str], given: int, log: int, folder: str, ended: Callable[[int], None]
+    arguments: Sequence[str], stdin_fd: int, log_fd: int, folder: str, on_exit: Callable[[int], None]
 ) -> subprocess.Popen[bytes]:
-    """Does the same with descriptors for its standard input, and for all that it prints."""
+    """Starts Python in a new session with the given descriptors. Calls ``on_exit`` with its exit status."""
     process = subprocess.Popen(
-        [sys.executable, "-P", *words],
-        stdin=given,
-        stdout=log,
-        stderr=log,
+        [sys.executable, "-P", *arguments],
+        stdin=stdin_fd,
+        stdout=log_fd,
+        stderr=log_fd,
         cwd=folder if os.path.isdir(folder) else "/",
         start_new_session=True,
     )
     loop = asyncio.get_running_loop()
-    watch = pidfd_open(process.pid)
+    pidfd = pidfd_open(process.pid)
 
     def reap() -> None:
-        loop.remove_reader(watch)
-        os.close(watch)
-        ended(process.wait())
+        loop.remove_reader(pidfd)
+        os.close(pidfd)
+        on_exit(process.wait())
 
     def poll() -> None:
         if process.poll() is None:
             loop.call_later(_POLL_S, poll)
         else:
-            ended(process.returncode)
+            on_exit(process.returncode)
 
-    if watch < 0:
+    if pidfd < 0:
         loop.call_soon(poll)
     else:
-        loop.add_reader(watch, reap)
+        loop.add_reader(pidfd, reap)
     return process
 
 
 class Commands:
-    """Asks the command what only it knows how to say."""
+    """Runs ``mrcore`` commands with limited concurrency, for responses that only the command can produce."""
 
     def __init__(self) -> None:
         self._turns = asyncio.Semaphore(ASKED_MAX)
         self._asked = 0
 
     async def ask(self, *words: str, with_notes: bool = False, seconds: float = ANSWER_S) -> int:
-        """Runs ``mrcore WORDS``; returns a file without a name that has what it printed. The caller closes it.
+        """Runs ``mrcore WORDS`` and returns the descriptor of a temporary file with its output. The caller closes it.
 
         Args:
-            with_notes: whether its standard error belongs to that.
+            with_notes: whether to include standard error in the output.
 
         Raises:
-            Refusal: it has failed, or taken too long; the detail is its error.
+            Refusal: the command failed or timed out; the detail is its error message.
         """
-        if self._asked >= ASKED_MAX + WAITING_MAX:  # a request stays here when its caller has gone
+        if self._asked >= ASKED_MAX + WAITING_MAX:  # includes requests whose client has disconnected
             raise Refusal(503, "unavailable", "the service has too many such requests: try again", {"Retry-After": "1"})
-        with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as notes:
+        with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as stderr:
             self._asked += 1
             try:
                 async with self._turns:
-                    status = await _run(words, out.fileno(), (out if with_notes else notes).fileno(), seconds)
+                    status = await _run(words, out.fileno(), (out if with_notes else stderr).fileno(), seconds)
             finally:
                 self._asked -= 1
             if status:
-                said = (out if with_notes else notes).fileno()
-                end = os.pread(said, _ERROR_BYTES, max(0, os.fstat(said).st_size - _ERROR_BYTES))
-                line = end.decode(errors="replace").strip().rpartition("\n")[2].removeprefix("mrcore: ")
+                error_fd = (out if with_notes else stderr).fileno()
+                error_tail = os.pread(error_fd, _ERROR_BYTES, max(0, os.fstat(error_fd).st_size - _ERROR_BYTES))
+                line = error_tail.decode(errors="replace").strip().rpartition("\n")[2].removeprefix("mrcore: ")
                 code = (409, "usage") if status == 2 else (502, "command_failed")
                 raise Refusal(*code, line or f"'mrcore {words[0]}' exited with status {status}: try again")
             return os.dup(out.fileno())
 
     async def text(self, *words: str, seconds: float = ANSWER_S) -> bytes:
-        """Returns what ``mrcore WORDS`` prints, which must be little. Raises what :meth:`ask` does."""
+        """Returns the output of ``mrcore WORDS``, which must be small. Raises Refusal if the command fails."""
         with open(await self.ask(*words, seconds=seconds), "rb") as file:
             file.seek(0)
             return file.read()
 
 
-async def _run(words: Sequence[str], out: int, notes: int, seconds: float) -> int:
+async def _run(words: Sequence[str], stdout_fd: int, stderr_fd: int, seconds: float) -> int:
+    """Runs ``mrcore WORDS`` and returns its exit status. Kills it on timeout or cancellation."""
     process = await asyncio.create_subprocess_exec(
         sys.executable,
         "-P",
@@ -126,9 +127,10 @@ async def _run(words: Sequence[str], out: int, notes: int, seconds: float) -> in
         "mrcore",
         *words,
         stdin=subprocess.DEVNULL,
-        stdout=out,
-        stderr=notes,
-        env={name: value for name, value in os.environ.items() if name != "MRCORE_SERVER"},  # which may be this one
+        stdout=stdout_fd,
+        stderr=stderr_fd,
+        # MRCORE_SERVER may point back to this service.
+        env={name: value for name, value in os.environ.items() if name != "MRCORE_SERVER"},
     )
     try:
         async with asyncio.timeout(seconds):

@@ -1,8 +1,8 @@
 """Limits on what an unauthenticated peer can do with a connection, before any request has reached the application.
 
-uvicorn waits for ever for the head of a request, and keeps a head of any size, and any number of connections and of
-pipelined requests. This class adds limits, by the callbacks of ``asyncio.Protocol`` and of httptools' parser. At any
-time, a connection is being answered, or has a timer that ends it.
+uvicorn has no limit on the time or size of request headers, or on the number of connections and pipelined requests.
+This module adds limits through the callbacks of ``asyncio.Protocol`` and of httptools' parser. Invariant: a connection
+either has a response in progress, or a timer that will close it.
 """
 
 from __future__ import annotations
@@ -20,34 +20,40 @@ from mrcore.service.refusal import Refusal
 
 REQUEST_S = 10.0
 LEAST_BYTES_A_SECOND = 64 << 10
-"""A request has so many seconds to arrive, and one more for each so many bytes of its body."""
+"""A request must arrive within ``REQUEST_S``, plus one second per ``LEAST_BYTES_A_SECOND`` bytes of its body."""
 HEAD_BYTES_MAX = 64 << 10
-BODY_BYTES_MAX = 2 * BLOB_BYTES_MAX  # one that was refused is still read, so that its sender gets the answer
+BODY_BYTES_MAX = 2 * BLOB_BYTES_MAX  # a rejected body is still read, so that its sender gets the response
 CONNECTIONS_MAX = 2000
 BACKLOG = 256
 FILES_WANTED = 8192
-"""Descriptors: a connection may have two files beside its socket, and asyncio accepts a backlog before it tells us."""
+"""The desired limit of open files.
+
+A connection may use two files in addition to its socket, and asyncio accepts a whole backlog before it calls the
+protocol.
+"""
 
 
 def limited_protocol() -> type[asyncio.Protocol]:
-    """Returns the class of the connections of one server. It raises this process's limit of open files, if it may."""
+    """Returns the protocol class for one server's connections. Increases the open file limit if permitted."""
     files, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files := max(files, min(FILES_WANTED, hard)), hard))
 
     class Connection(_Limited):
         most = min(CONNECTIONS_MAX, files // 4)
-        waiting: dict[_Limited, None] = {}  # noqa: RUF012 - of this server
+        waiting: dict[_Limited, None] = {}  # noqa: RUF012 - shared per server
 
     return Connection
 
 
 class _Limited(HttpToolsProtocol):
+    """An HTTP connection with limits on request time, request size, pipelining and the connection count."""
+
     waiting: dict[_Limited, None]
-    """Connections whose request has not come, the oldest first. If there are too many, that one goes."""
+    """Connections without a complete request, oldest first. Above the connection limit, the oldest is closed."""
     most: int
     _line: asyncio.Transport
     _is_ahead = False
-    """Whether a request has come before the answer to the last one. That answer then ends the connection."""
+    """Whether a request arrived before the previous response ended. The connection closes after that response."""
     _timer: asyncio.TimerHandle | None = None
     _since = 0.0
     _head = 0
@@ -68,7 +74,7 @@ class _Limited(HttpToolsProtocol):
     def data_received(self, data: bytes) -> None:
         if self._is_ahead:
             return
-        self._expect()  # empty lines begin no request, and would keep the connection for ever
+        self._expect()  # empty lines start no request, and would otherwise keep the connection open forever
         self._since = self._since if self._head else time.monotonic()
         self._head += len(data)
         super().data_received(data)
@@ -99,7 +105,7 @@ class _Limited(HttpToolsProtocol):
         if not self._is_ahead:
             self._rest()
             super().on_message_complete()
-            if not self._is_answering:  # it was refused before its body came
+            if not self._is_answering:  # the request was rejected before its body arrived
                 self._expect()
 
     def on_response_complete(self) -> None:
@@ -127,16 +133,21 @@ class _Limited(HttpToolsProtocol):
             del self.waiting[self]
 
     def _look(self) -> None:
+        """Aborts the connection if the request is overdue, or re-arms the timer if its deadline has moved."""
         left_s = self._since + REQUEST_S + self._body / LEAST_BYTES_A_SECOND - time.monotonic()
         if left_s > 0:
             self._timer = asyncio.get_running_loop().call_later(left_s, self._look)
         else:
             self._cut(Refusal(408, "too_slow", "the request timed out: send it again"))
 
-    def _cut(self, why: Refusal | None) -> None:
+    def _cut(self, refusal: Refusal | None) -> None:
+        """Aborts the connection. First sends the error response, if there is one and the peer has sent any bytes."""
         self._rest()
-        if why is not None and self._head and not self._line.is_closing():
-            body = msgspec.json.encode(why.problem)
-            head = f"HTTP/1.1 {why.problem.status} {why.problem.title}\r\ncontent-type: {PROBLEM}\r\nconnection: close"
+        if refusal is not None and self._head and not self._line.is_closing():
+            body = msgspec.json.encode(refusal.problem)
+            head = (
+                f"HTTP/1.1 {refusal.problem.status} {refusal.problem.title}\r\ncontent-type: "
+                f"{PROBLEM}\r\nconnection: close"
+            )
             self._line.write(f"{head}\r\ncontent-length: {len(body)}\r\n\r\n".encode() + body)
         self._line.abort()

@@ -1,11 +1,11 @@
-"""The SQLite file of the service: jobs that wait, tokens, the audit log, and an index of the history.
+"""The service's SQLite database: queued jobs, tokens, the audit log, and an index of the job history.
 
 It is in WAL mode, except on a network file system: WAL needs shared memory, which other machines do not see, so there
 it has a rollback journal. Each commit is synced.
 
-One thread of the service writes, and it commits together what has come meanwhile, so a slow disk lowers the speed of
-each submission and not their rate. ``mrcore token`` writes as a second process, in short transactions.
-``docs/reference/formats/service.md`` has the tables.
+A single thread writes, using group commit, so a slow disk raises the latency of submissions without limiting their
+rate. ``mrcore token`` writes from a second process, in short transactions. ``docs/reference/formats/service.md``
+describes the tables.
 """
 
 from __future__ import annotations
@@ -62,17 +62,19 @@ COMMIT;
 
 
 def connect(folder: str) -> sqlite3.Connection:
-    """Opens the file in a state directory, and makes it if it is not there. The caller begins transactions itself.
+    """Opens the database in a state directory, creating it if needed. The caller begins transactions explicitly.
 
     Raises:
-        CorruptionError: it is damaged.
+        CorruptionError: the database is corrupt.
         UsageError: a newer mrcore has written it.
         MrcoreError: it cannot be opened.
     """
     path = os.path.join(folder, NAME)
     db = None
     try:
-        if not os.path.exists(path):  # SQLite would let others read it. Closing a file that it has open ends its locks.
+        # Create the file here, because SQLite would make it readable by others. Do not open an existing file: closing
+        # it would release SQLite's locks.
+        if not os.path.exists(path):
             os.close(os.open(path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600))
         is_shared = is_network_file_system(folder)
         db = _open(path)
@@ -81,13 +83,15 @@ def connect(folder: str) -> sqlite3.Connection:
         except sqlite3.OperationalError as error:
             if error.sqlite_errorcode != sqlite3.SQLITE_IOERR_SHMMAP:
                 raise
-            db.close()  # it is in WAL mode, without shared mappings: only a process that is alone can read it
+            db.close()  # without shared mappings, a WAL database can be read only in exclusive mode
             db = _open(path)
             is_shared = True
             db.execute("PRAGMA locking_mode = EXCLUSIVE")
             (version,) = db.execute("PRAGMA user_version").fetchone()
         if version > VERSION:
-            raise UsageError(f"written by a newer mrcore: {shown(path)}: install that one, or use --state")
+            raise UsageError(
+                f"the database was written by a newer mrcore: {shown(path)}: install that version, or use --state"
+            )
         db.execute(f"PRAGMA journal_mode = {'TRUNCATE' if is_shared else 'WAL'}")
         db.execute("PRAGMA locking_mode = NORMAL")
         db.execute("PRAGMA user_version").fetchall()  # a read releases the exclusive lock
@@ -108,27 +112,31 @@ def _open(path: str) -> sqlite3.Connection:
 
 
 def error_of(error: Exception, path: str) -> MrcoreError:
-    """Returns what a command says of an error of SQLite."""
+    """Converts an SQLite or OS error to the error that a command reports."""
     if _code(error) in _DAMAGED:
-        return CorruptionError(f"damaged: {shown(path)}: {error}: start 'mrcore serve' again, which replaces it")
-    return MrcoreError(f"cannot use {shown(path)}: {error}: make room, or name another directory with --state")
+        return CorruptionError(
+            f"the database is damaged: {shown(path)}: {error}: start 'mrcore serve' again, which replaces it"
+        )
+    return MrcoreError(
+        f"cannot use {shown(path)}: {error}: free some disk space, or name another directory with --state"
+    )
 
 
 def repair(folder: str, note: Callable[[str], None]) -> None:
-    """Puts a damaged file aside, and says what is lost with it or with one that is gone."""
+    """Moves a corrupt database aside, and logs which data is lost if it was corrupt or missing."""
     path = os.path.join(folder, NAME)
-    lost = "queued jobs, tokens and the audit log are lost; the history is rebuilt from the job records"
+    loss_notice = "queued jobs, tokens and the audit log are lost; the history is rebuilt from the job records"
     if os.path.exists(path) and os.path.getsize(path):
         if _is_sound(folder):
             return
-        aside = f"{path}.damaged-{time.strftime('%Y%m%d-%H%M%S', time.gmtime())}"
-        os.rename(path, aside)
-        note(f"the database was damaged, and is now {shown(aside)}: {lost}")
+        backup_path = f"{path}.damaged-{time.strftime('%Y%m%d-%H%M%S', time.gmtime())}"
+        os.rename(path, backup_path)
+        note(f"the database was damaged, and is now {shown(backup_path)}: {loss_notice}")
     elif os.path.exists(os.path.join(folder, "token")):
-        note(f"the database is gone: {shown(path)}: {lost}")
-    for end in ("-wal", "-shm", "-journal"):  # SQLite would take them for those of the new file
+        note(f"the database is gone: {shown(path)}: {loss_notice}")
+    for suffix in ("-wal", "-shm", "-journal"):  # SQLite would apply these to the new database
         with contextlib.suppress(FileNotFoundError):
-            os.unlink(path + end)
+            os.unlink(path + suffix)
 
 
 def _is_sound(folder: str) -> bool:
@@ -144,15 +152,16 @@ def _is_sound(folder: str) -> bool:
 
 
 def _code(error: Exception) -> int:
+    """Returns the primary SQLite result code of an error, or 0 if it has none."""
     return int(getattr(error, "sqlite_errorcode", 0)) & 0xFF
 
 
 class Database:
-    """The file, for the thread with the service's event loop. Its methods raise Refusal if SQLite fails.
+    """Database access for the service's event loop. Its methods raise Refusal if SQLite fails.
 
     Args:
         folder: the state directory.
-        fail: hears, on any thread, that the file is damaged or gone. The service must end.
+        fail: called, on any thread, if the file is corrupt or deleted. The service must then stop.
     """
 
     def __init__(self, folder: str, fail: Callable[[str], None]) -> None:
@@ -169,7 +178,7 @@ class Database:
         self._thread.start()
 
     def row(self, sql: str, *values: object) -> tuple[Any, ...] | None:
-        """Returns the row of a query that SQLite answers from an index, at once."""
+        """Returns the first row of a query, or None. Blocks the event loop, so use it only for index lookups."""
         try:
             rows = self._quick.execute(sql, values).fetchall()
         except sqlite3.Error as error:
@@ -177,25 +186,25 @@ class Database:
         return rows[0] if rows else None
 
     async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
-        """Returns what a function reads, on another thread."""
+        """Runs ``query`` on the reader thread and returns its result."""
         try:
             return await asyncio.wrap_future(self._searches.submit(query, self._slow))
         except sqlite3.Error as error:
             raise self._refusal(error) from error
 
     async def write(self, change: Callable[[sqlite3.Connection], T]) -> T:
-        """Returns what a function returns, when all its changes are on the disk. If it raises, none is."""
+        """Runs ``change`` in a transaction and returns its result once it is durable. Rolls back if it raises."""
         return await asyncio.wrap_future(self.write_later(change))
 
     def write_later(self, change: Callable[[sqlite3.Connection], T]) -> Future[T]:
-        """Does the same, for changes whose loss does no harm."""
-        done: Future[T] = Future()
-        done.set_running_or_notify_cancel()  # so that it is written even if its request is cancelled
-        self._writes.put((change, done))
-        return done
+        """Queues ``change`` and returns its future. Without waiting for it, use this only if losing it is harmless."""
+        future: Future[T] = Future()
+        future.set_running_or_notify_cancel()  # so that it is written even if its request is cancelled
+        self._writes.put((change, future))
+        return future
 
     def check(self) -> None:
-        """Raises Refusal if the file is gone: SQLite would go on writing into one that has no name."""
+        """Raises Refusal if the file was deleted or replaced, since SQLite would keep writing to the unlinked file."""
         with contextlib.suppress(FileNotFoundError):
             if os.stat(self._path).st_ino == self._inode:
                 return
@@ -203,7 +212,7 @@ class Database:
         raise Refusal(503, "unavailable", "the service has lost its database: try again when it is back")
 
     def close(self) -> None:
-        """Writes what waits, and closes the file."""
+        """Commits the queued writes and closes the database."""
         self._writes.put(None)
         self._thread.join()
         self._searches.shutdown()
@@ -211,34 +220,36 @@ class Database:
             db.close()
 
     def _write_all(self) -> None:
+        """Runs the writer thread: commits queued changes in batches until it gets the None sentinel."""
         while (first := self._writes.get()) is not None:
             batch = [first]
             while len(batch) < BATCH_MAX and not self._writes.empty():
-                if (more := self._writes.get()) is None:
+                if (next_write := self._writes.get()) is None:
                     self._writes.put(None)
                     break
-                batch.append(more)
+                batch.append(next_write)
             self._commit(batch)
 
     def _commit(self, batch: list[_Write]) -> None:
+        """Applies a batch of changes in one transaction, and resolves their futures."""
         db = self._writer
         try:
             db.execute("BEGIN IMMEDIATE")
             results = [change(db) for change, _ in batch]
             db.execute("COMMIT")
             self.check()
-        except Exception as error:  # those who wait get it
-            with contextlib.suppress(sqlite3.Error):  # SQLite has done so after some errors
+        except Exception as error:  # passed on to the futures
+            with contextlib.suppress(sqlite3.Error):  # after some errors, SQLite has already rolled back
                 db.execute("ROLLBACK")
             if len(batch) > 1 and not isinstance(error, sqlite3.OperationalError):
-                for one in batch:  # the others are innocent
-                    self._commit([one])
+                for write in batch:  # retry separately, so that only the faulty change fails
+                    self._commit([write])
                 return
-            for _, done in batch:
-                done.set_exception(self._refusal(error) if isinstance(error, sqlite3.Error) else error)
+            for _, future in batch:
+                future.set_exception(self._refusal(error) if isinstance(error, sqlite3.Error) else error)
             return
-        for (_, done), result in zip(batch, results, strict=True):
-            done.set_result(result)
+        for (_, future), result in zip(batch, results, strict=True):
+            future.set_result(result)
 
     def _refusal(self, error: sqlite3.Error) -> Refusal:
         if _code(error) == sqlite3.SQLITE_FULL:

@@ -1,4 +1,4 @@
-"""Reads the events of a record from where it has stopped, a little at a time, so that no request waits for long."""
+"""Reads a job's event log incrementally, in small chunks, so that no request is blocked for long."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Count = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
 
 
 class Line(msgspec.Struct, gc=False):
-    """An event of any kind; ``docs/reference/formats/history.md`` says which has which fields."""
+    """An event of any kind. ``docs/reference/formats/history.md`` lists the fields of each kind."""
 
     t: Count
     event: str
@@ -54,7 +54,7 @@ _LINE = msgspec.json.Decoder(Line)
 
 
 def decode_line(data: bytes) -> Line | None:
-    """Returns an event; None if the line is damaged."""
+    """Returns the event in a line, or None if the line is corrupt."""
     try:
         return _LINE.decode(data)
     except (msgspec.MsgspecError, ValueError, RecursionError):
@@ -62,12 +62,12 @@ def decode_line(data: bytes) -> Line | None:
 
 
 class EventTail:
-    """See the module. It holds no file open, so a record may be removed at any time.
+    """An incremental reader of a job's event log. It keeps no file open, so the log may be removed at any time.
 
     Attributes:
-        offset: bytes that were read.
-        size: of the file, when it was read last.
-        is_at_end: whether the last read has found no further whole line.
+        offset: the number of bytes read so far.
+        size: the file size at the last read.
+        is_at_end: whether the last read reached the last complete line.
     """
 
     def __init__(self, record: StoredJob, offset: int = 0) -> None:
@@ -77,29 +77,32 @@ class EventTail:
         self.is_at_end = False
 
     def read(self, size: int = PIECE_BYTES) -> Iterator[tuple[int, bytes]]:
-        """Yields the next lines, of about so many bytes or one that is longer, each with its offset."""
+        """Yields (offset, line) for the complete lines in the next ``size`` bytes. Reads more if a line is longer."""
         data = self._piece(self.offset, size)
         if b"\n" not in data and len(data) == size:
             data = self._piece(self.offset, LINE_BYTES_MAX)
-            if b"\n" not in data and len(data) == LINE_BYTES_MAX:  # damage
+            if b"\n" not in data and len(data) == LINE_BYTES_MAX:  # corrupt: skip it
                 self.offset += len(data)
                 return
         self.is_at_end = self.offset + len(data) >= self.size
         for line in data.split(b"\n")[:-1]:
-            at = self.offset
+            line_offset = self.offset
             self.offset = self.offset + len(line) + 1
-            yield at, line
+            yield line_offset, line
 
     def lines_at(self, offsets: list[int]) -> list[Line]:
-        """Returns the events that begin at some offsets. One that cannot be read any more is empty."""
+        """Returns the events at the given offsets, with an empty event for any that is no longer readable."""
         try:
             fd = self._record.open(EVENTS.encode())
         except OSError:
             return [Line(0, "") for _ in offsets]
         with open(fd, "rb", buffering=1024) as file:
-            return [(file.seek(at), decode_line(file.readline(LINE_BYTES_MAX)))[1] or Line(0, "") for at in offsets]
+            return [
+                (file.seek(offset), decode_line(file.readline(LINE_BYTES_MAX)))[1] or Line(0, "") for offset in offsets
+            ]
 
     def _piece(self, offset: int, size: int) -> bytes:
+        """Returns up to ``size`` bytes of the event log at ``offset``, and updates ``self.size``."""
         try:
             fd = self._record.open(EVENTS.encode())
         except OSError:  # it was removed

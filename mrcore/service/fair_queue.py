@@ -1,9 +1,8 @@
-"""The order in which waiting jobs start. It has no clock and no files.
+"""Decides the order in which queued jobs start. It uses no clock and no I/O.
 
-Tokens take turns: the next job is one of the token with the fewest running jobs, and among those of the token that has
-waited longest. Within a token, the highest priority comes first, and then the oldest job. So a priority cannot take the
-share of somebody else. A job that does not fit the free memory keeps all others waiting, because they would otherwise
-pass it for ever.
+Tokens take turns: the token with the fewest running jobs is next, and ties go to the token that has waited longest.
+Within a token, the highest priority comes first, and then the oldest job. So a priority cannot take another user's
+share. A job that does not fit into the free memory blocks all others, which could otherwise starve it.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class Ticket(NamedTuple):
-    """What the queue knows of a job. ``memory`` is in bytes."""
+    """A job's entry in the queue. ``memory`` is in bytes."""
 
     id: str
     owner: str
@@ -27,12 +26,12 @@ class Ticket(NamedTuple):
 
 
 class FairQueue:
-    """See the module. Cost: a logarithm for each job, and a look at each token that waits to choose one."""
+    """A job queue that is fair among owners. Updates take O(log n); choosing a job scans the waiting owners."""
 
     def __init__(self) -> None:
         self._waiting: dict[str, Ticket] = {}
-        self._heaps: dict[str, list[tuple[int, str]]] = {}  # by owner; an ID that has left goes when it is on top
-        self._turns: dict[str, int] = {}  # by owner, when its last job has started
+        self._heaps: dict[str, list[tuple[int, str]]] = {}  # by owner; removed IDs are dropped when they reach the top
+        self._turns: dict[str, int] = {}  # by owner: the logical time at which its last job started
         self._clock = itertools.count(1)
 
     def __len__(self) -> int:
@@ -42,12 +41,12 @@ class FairQueue:
         return identity in self._waiting
 
     def add(self, ticket: Ticket) -> None:
-        """Lets a job wait."""
+        """Adds a job to the queue."""
         self._waiting[ticket.id] = ticket
         heapq.heappush(self._heaps.setdefault(ticket.owner, []), (-ticket.priority, ticket.id))
 
     def remove(self, identity: str, *, starts: bool = False) -> None:
-        """Takes a job out, if it waits. With ``starts``, its owner has had its turn."""
+        """Removes a job if it is queued. With ``starts``, this counts as its owner's turn."""
         ticket = self._waiting.pop(identity, None)
         if ticket is None:
             return
@@ -60,9 +59,9 @@ class FairQueue:
             self._turns[ticket.owner] = next(self._clock)
 
     def first(self, running: Collection[Ticket]) -> Ticket | None:
-        """Returns the job that is to start next; None if none waits."""
+        """Returns the job that should start next, or None if the queue is empty."""
 
         def place(owner: str) -> tuple[int, int, tuple[int, str]]:
-            return sum([one.owner == owner for one in running]), self._turns.get(owner, 0), self._heaps[owner][0]
+            return sum([ticket.owner == owner for ticket in running]), self._turns.get(owner, 0), self._heaps[owner][0]
 
         return self._waiting[self._heaps[min(self._heaps, key=place)][0][1]] if self._heaps else None

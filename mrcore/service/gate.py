@@ -1,10 +1,9 @@
-"""Decides whether a request may go on, before anything else looks at it. ``docs/operations/security.md`` has the
-threats.
+"""Authorizes each request before it is handled. ``docs/operations/security.md`` describes the threats.
 
-1. Its ``Host`` is a name of this service. Else a page elsewhere could point its own name at our address.
-2. Its ``Origin``, if it has one, is this service. A browser that changes something by its cookie must name one.
-3. It has a valid token or session with the scope of the operation.
-4. It is within the rate of its token, if it changes something.
+1. ``Host`` must be a name of this service, which prevents DNS rebinding.
+2. ``Origin``, if present, must be this service. A write that is authenticated by a cookie must have one.
+3. The request must have a valid token or session with the scope of the operation.
+4. A write must be within its token's rate limit.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ LOOPBACK = ("localhost", "127.0.0.1", "[::1]")
 READING = ("GET", "HEAD")
 WRONG_RATE = 1.0
 WRONG_BURST = 30
-"""Wrong tokens from one address: a second, and at once. Then they get 429, and no line in the audit log."""
+"""Invalid tokens allowed per address: per second, and in a burst. Further tries get 429 and are not audited."""
 BUCKETS_MAX = 10_000
 HEADERS = (
     (b"content-security-policy", b"default-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'self'"),
@@ -39,28 +38,28 @@ HEADERS = (
     (b"x-content-type-options", b"nosniff"),
     (b"cache-control", b"no-store"),
 )
-"""Of each answer that has no other value for them."""
+"""Security headers, added to every response that does not set them itself."""
 _HOST = re.compile(r"(\[[0-9a-f:.]+\]|[a-z0-9._-]+)(?::[0-9]{1,5})?")
 
 
 class Buckets:
-    """A token bucket for each of some names.
+    """A rate limiter with one token bucket per name.
 
     Args:
-        rate: what each gets a second.
-        burst: the most that one holds.
+        rate: tokens added to each bucket per second.
+        burst: the capacity of a bucket.
     """
 
     def __init__(self, rate: float, burst: float) -> None:
         self._rate = rate
         self._burst = burst
-        self._levels: dict[str, tuple[float, float]] = {}  # and when each was so; the last one was used last
+        self._levels: dict[str, tuple[float, float]] = {}  # (level, update time), least recently used first
 
     def take(self, name: str) -> float:
-        """Takes one. Returns 0, or if there is none, the seconds until there is."""
+        """Consumes a token. Returns 0, or the seconds to wait if the bucket is empty."""
         now = time.monotonic()
-        level, then = self._levels.pop(name, (self._burst, now))
-        level = min(self._burst, level + (now - then) * self._rate)
+        level, updated_s = self._levels.pop(name, (self._burst, now))
+        level = min(self._burst, level + (now - updated_s) * self._rate)
         self._levels[name] = level - (level >= 1), now
         if len(self._levels) > BUCKETS_MAX:
             del self._levels[next(iter(self._levels))]
@@ -68,10 +67,10 @@ class Buckets:
 
 
 class Gate:
-    """See the module. Its methods raise Refusal.
+    """Checks the host, origin, credentials and rate of requests. Its methods raise Refusal.
 
     Attributes:
-        cookie: the name of this service's cookie. Browsers send cookies to all ports of a host.
+        cookie: the session cookie's name. It is unique per service, since browsers send cookies to all ports of a host.
     """
 
     def __init__(self, settings: Settings, folder: str, database: Database, access: Access) -> None:
@@ -83,66 +82,67 @@ class Gate:
         self._wrong = Buckets(WRONG_RATE, WRONG_BURST)
 
     def check_place(self, request: Request) -> None:
-        """Checks by which name the service is asked, and by which page."""
+        """Raises Refusal unless the ``Host`` header, and ``Origin`` if present, name this service."""
         settings = self._settings
         host = request.headers.get("host", "").lower()
-        found = _HOST.fullmatch(host)
-        if found is None or not (found[1] in (*LOOPBACK, *settings.hosts) or host in settings.proxies):
+        match = _HOST.fullmatch(host)
+        if match is None or not (match[1] in (*LOOPBACK, *settings.hosts) or host in settings.proxies):
             raise Refusal(403, "wrong_host", f"unknown host {host[:100]}: start the service with --host for this name")
         origin = request.headers.get("origin")
-        # A proxy ends TLS, and may put our own address into Host.
+        # A proxy terminates TLS, and may put our own address into Host.
         scheme = "https" if host in settings.proxies else request.scope["scheme"]
-        ours = [f"{scheme}://{host}", *[f"https://{name}" for name in settings.proxies]]
-        if origin is not None and origin.lower() not in ours:
+        allowed_origins = [f"{scheme}://{host}", *[f"https://{name}" for name in settings.proxies]]
+        if origin is not None and origin.lower() not in allowed_origins:
             raise Refusal(403, "wrong_origin", f"origin {origin[:100]} may not use this service: open it directly")
 
     def admit(self, request: Request, scope: Scope) -> Caller:
-        """Returns who has sent a request, if they may."""
+        """Authenticates a request and returns its caller. Raises Refusal if it lacks ``scope`` or is rate-limited."""
         has_token = _token_of(request) is not None
         is_by_cookie = not has_token and self.cookie in request.cookies
         if is_by_cookie and request.method not in READING and "origin" not in request.headers:
             raise Refusal(403, "wrong_origin", "a write with a cookie needs the Origin header: send a token")
-        if (who := self.caller_of(request)) is None:
+        if (caller := self.caller_of(request)) is None:
             raise self.refuse_unauthenticated(request, has_tried=has_token)
-        if request.method not in READING and (wait_s := self._changes.take(who.name)):
-            raise _too_many(f"token {who.name} exceeds {self._settings.rate:g} requests per second", wait_s)
-        if not who.may(scope):
-            self._audit(who, "was refused for its scope", request)
-            raise Refusal(403, "scope", f"token {who.name} has scope {who.scope}: this needs scope {scope}")
-        return who
+        if request.method not in READING and (wait_s := self._changes.take(caller.name)):
+            raise _too_many(f"token {caller.name} exceeds {self._settings.rate:g} requests per second", wait_s)
+        if not caller.may(scope):
+            self._audit(caller, "was refused for its scope", request)
+            raise Refusal(403, "scope", f"token {caller.name} has scope {caller.scope}: this needs scope {scope}")
+        return caller
 
     def caller_of(self, request: Request) -> Caller | None:
-        """Returns whose token or session a request has; None if it has none that is valid now."""
+        """Returns the caller that the request's token or session identifies, or None if it has no valid one."""
         if (token := _token_of(request)) is not None:
             return self._access.by_token(token, address_of(request))
         cookie = request.cookies.get(self.cookie)
         return None if cookie is None else self._access.by_session(cookie, address_of(request))
 
     def refuse_unauthenticated(self, request: Request, *, has_tried: bool) -> Refusal:
-        """Returns the refusal of somebody without a valid token. A valid one always passes, whatever others try."""
+        """Returns the error for a request without a valid token. Its rate limit never affects valid tokens."""
         if has_tried:
             if wait_s := self._wrong.take(address_of(request)):
                 return _too_many("too many wrong tokens", wait_s)
             self._audit(Caller("", "viewer", address=address_of(request)), "was refused for a wrong token", request)
-        what = "the token is wrong, revoked or expired" if has_tried else "no token"
+        problem = "the token is wrong, revoked or expired" if has_tried else "no token"
         remedy = "send 'Authorization: Bearer TOKEN' with one from 'mrcore token new --scope SCOPE'"
-        return Refusal(401, "no_token", f"{what}: {remedy}", {"WWW-Authenticate": "Bearer"})
+        return Refusal(401, "no_token", f"{problem}: {remedy}", {"WWW-Authenticate": "Bearer"})
 
-    def _audit(self, who: Caller, what: str, request: Request) -> None:
-        if not who.name or not self._wrong.take(who.name):
+    def _audit(self, caller: Caller, action: str, request: Request) -> None:
+        """Records a rejected request in the audit log, at a limited rate per token."""
+        if not caller.name or not self._wrong.take(caller.name):
             subject = f"{request.method} {request.scope['path'][:200]}"
-            self._database.write_later(lambda db: audit(db, who, what, subject))
+            self._database.write_later(lambda db: audit(db, caller, action, subject))
 
 
 def address_of(request: Request) -> str:
-    """Returns the address of the other end. Headers of proxies are not believed."""
+    """Returns the remote address of the connection. Proxy headers are not trusted."""
     return request.client.host if request.client else ""
 
 
 def _token_of(request: Request) -> str | None:
     kind, _, secret = request.headers.get("authorization", "").partition(" ")
-    return secret.strip() if kind.lower() == "bearer" else None  # a proxy may have a login of another kind
+    return secret.strip() if kind.lower() == "bearer" else None  # a proxy may use another authentication scheme
 
 
-def _too_many(what: str, wait_s: float) -> Refusal:
-    return Refusal(429, "rate", f"{what}: try again later", {"Retry-After": str(math.ceil(wait_s))})
+def _too_many(problem: str, wait_s: float) -> Refusal:
+    return Refusal(429, "rate", f"{problem}: try again later", {"Retry-After": str(math.ceil(wait_s))})

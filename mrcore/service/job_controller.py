@@ -1,4 +1,4 @@
-"""What callers do with jobs: submit, cancel, resume and delete them. Its methods raise Refusal, or OSError."""
+"""Submits, cancels, resumes and deletes jobs. The methods raise Refusal or OSError."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ if TYPE_CHECKING:
 
 RESUMABLE = ("failed", "cancelled", "interrupted", "crashed")
 WORK = "_work"
-"""In an output, as ``docs/reference/formats/output.md`` says."""
-_REMOVE_TRIES = 5  # whoever tests the lock of a record holds it for a moment
+"""The subdirectory of an output that holds unfinished work; see ``docs/reference/formats/output.md``."""
+_REMOVE_TRIES = 5  # a process that tests a record's lock holds it briefly
 
 
 class JobController:
@@ -61,12 +61,12 @@ class JobController:
         self._lines = lines
         self._changes = changes
         self._commands = commands
-        # submissions that are not in the queue yet
         self._last_id = ""
+        # The number of submissions in progress, which are not in the queue yet.
         self._coming = 0
 
     def job(self, identity: str) -> Job:
-        """Returns a job as a list has it."""
+        """Returns the summary of a job, as shown in lists."""
         row = self._database.row("SELECT job FROM jobs WHERE id = ?", identity)
         if row is not None:
             return self._watch.now(decode_job(row[0]))
@@ -75,7 +75,7 @@ class JobController:
         return job_of(record)
 
     def detail(self, identity: str) -> JobDetail:
-        """Returns all about a job."""
+        """Returns the full description of a job."""
         if (record := job_by_id(identity)) is not None:
             return detail_of(record)
         if (order := self._watch.order(identity)) is None:
@@ -83,18 +83,21 @@ class JobController:
         return queued_detail(order, self.job(identity))
 
     def record(self, identity: str) -> StoredJob | None:
-        """Returns the record of a job; None if it still waits."""
+        """Returns the history record of a job, or None if it is still queued."""
         record = job_by_id(identity)
         if record is None and self._watch.order(identity) is None:
             raise no_job(identity)
         return record
 
     async def submit(self, who: Caller, submission: Submission, key: str | None, resumes: str | None = None) -> Job:
-        """Returns a job when it is durable. For a key that this token has sent before, it returns the job of then."""
-        public = msgspec.structs.replace(submission, env=dict.fromkeys(submission.env, ""))
-        digest = hashlib.sha256(msgspec.json.encode(resumes or public, order="sorted")).digest()
-        known = "SELECT digest, id FROM keys WHERE owner = ? AND key = ?"
-        if (row := self._database.row(known, who.name, key)) is not None:
+        """Queues a job and returns it once it is durable.
+
+        If this token has used the idempotency ``key`` before, returns the earlier job instead.
+        """
+        redacted = msgspec.structs.replace(submission, env=dict.fromkeys(submission.env, ""))
+        digest = hashlib.sha256(msgspec.json.encode(resumes or redacted, order="sorted")).digest()
+        key_query = "SELECT digest, id FROM keys WHERE owner = ? AND key = ?"
+        if (row := self._database.row(key_query, who.name, key)) is not None:
             return self._repeat(row, digest)
         if len(self._watch.queue) + self._coming >= self._settings.queued_max:
             detail = f"the queue is full: {self._settings.queued_max:,} jobs wait: try again later"
@@ -106,7 +109,7 @@ class JobController:
                 self._new_id(),
                 who.name,
                 time_text(),
-                public,
+                redacted,
                 words,
                 self._settings.roots,
                 memory,
@@ -117,25 +120,28 @@ class JobController:
             if submission.env:
                 order = msgspec.structs.replace(order, variables=variables_path(self._database.folder, order.id))
                 await asyncio.to_thread(save_variables, order.variables, submission.env)
-            row = await asyncio.shield(self._accept(who, order, key, digest))  # even if its caller goes
+            row = await asyncio.shield(self._accept(who, order, key, digest))  # finish even if the client disconnects
         except Refusal:
-            if (row := self._database.row(known, who.name, key)) is None:  # else its twin has made the output by now
+            # If the key exists now, a concurrent duplicate of this request has created the output.
+            if (row := self._database.row(key_query, who.name, key)) is None:
                 raise
         finally:
             self._coming -= 1
         return self.job(order.id) if row is None else self._repeat(row, digest)
 
-    async def _accept(self, who: Caller, order: JobOrder, key: str | None, digest: bytes) -> tuple[bytes, str] | None:
-        """Writes a job and lets it wait. If another request with its key was faster, it returns that one's row."""
+    async def _accept(
+        self, caller: Caller, order: JobOrder, key: str | None, digest: bytes
+    ) -> tuple[bytes, str] | None:
+        """Stores and queues a job. Returns None, or the (digest, job ID) of a request that used ``key`` first."""
         job = queued_job(order)
 
         def write(db: sqlite3.Connection) -> tuple[bytes, str] | None:
-            row = who.name, key, digest, order.id, order.submitted
+            row = caller.name, key, digest, order.id, order.submitted
             if key is not None and not db.execute("INSERT OR IGNORE INTO keys VALUES (?, ?, ?, ?, ?)", row).rowcount:
                 return tuple(db.execute("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", row[:2]).fetchone())
             db.execute("INSERT INTO queue VALUES (?, ?)", (order.id, msgspec.json.encode(order)))
             put_job(db, job)
-            audit(db, who, "submitted" if order.resumes is None else f"resumed {order.resumes}", order.id)
+            audit(db, caller, "submitted" if order.resumes is None else f"resumed {order.resumes}", order.id)
             return None
 
         if (earlier := await self._database.write(write)) is None:
@@ -144,29 +150,31 @@ class JobController:
         return earlier
 
     def _repeat(self, row: tuple[bytes, str], digest: bytes) -> Job:
+        """Returns the earlier job for a repeated idempotency key. Raises Refusal if the submissions differ."""
         if row[0] != digest:
             raise Refusal(422, "key_used", f"this Idempotency-Key was used for another job, {row[1]}: choose another")
         return self.job(row[1])
 
     def _new_id(self) -> str:
-        while (identity := new_id())[:-1] == self._last_id[:-1]:  # of the same microsecond
+        while (identity := new_id())[:-1] == self._last_id[:-1]:  # generated in the same microsecond
             pass
         self._last_id = identity
         return identity
 
     async def cancel(self, who: Caller, identity: str, *, keeps: bool) -> Job:
-        """Asks a job to end. ``keeps``: it is interrupted, so that its work stays for :meth:`resume`."""
+        """Asks a job to stop. With ``keeps``, it is interrupted instead, so its work remains for :meth:`resume`."""
         self._check_owner(who, identity)
         order = self._watch.order(identity) if job_by_id(identity) is None else None
         if order is None or not self._watch.end_unrun(order, "cancelled", f"cancelled: by {who.name}"):
             await self._stop(identity, keeps=keeps)
-        self._watch.follow(identity)  # later, its end may have been written, and would count twice
-        with contextlib.suppress(Refusal):  # to end a job is how one makes room on a full disk
+        self._watch.follow(identity)  # before the await, or its end may be recorded first and then count twice
+        with contextlib.suppress(Refusal):  # cancelling must work on a full disk, since it frees space
             await self._database.write(lambda db: audit(db, who, "interrupted" if keeps else "cancelled", identity))
         await self._watch.look()
         return self.job(identity)
 
     async def _stop(self, identity: str, *, keeps: bool) -> None:
+        """Cancels or interrupts a job that has started."""
         if (record := job_by_id(identity)) is None:
             raise no_job(identity)
         if (state := record.state) == "detached":
@@ -179,13 +187,13 @@ class JobController:
             except MrcoreError as error:
                 remedy = "cancel it with keep, which writes nothing"
                 raise Refusal(507, "disk_full", f"cannot write into the record of job {identity}: {remedy}") from error
-        elif order_of(record) is None:  # its process may be somebody's notebook
+        elif order_of(record) is None:  # its process may be a user's notebook
             raise Refusal(409, "not_served", f"job {identity} was not submitted here: cancel it without keep")
         else:
             _interrupt(record)
 
     async def resume(self, who: Caller, identity: str, key: str | None) -> Job:
-        """Submits a job again, which goes on with what the earlier one has left in its output."""
+        """Resubmits a job so that it continues from the work left in its output. Returns the new job."""
         job = self._check_owner(who, identity)
         record = self.record(identity)
         if record is None or (state := record.state) not in RESUMABLE:
@@ -197,27 +205,29 @@ class JobController:
             remedy = "check whether its rows have arrived, and submit it again if not"
             raise Refusal(409, "not_resumable", f"job {identity} writes to a topic or a database: {remedy}")
         try:
-            again = msgspec.structs.replace(order.submission, env=load_variables(order.variables))
+            submission = msgspec.structs.replace(order.submission, env=load_variables(order.variables))
         except MrcoreError as error:
             raise Refusal(409, "not_resumable", f"the variables of job {identity} are gone: submit it again") from error
-        can_resume = "resume" in self._settings.grammar.verbs.get(again.verb, ())
-        can_resume &= again.verb != "sort" or (again.output or "").endswith("/")  # else it writes one file
-        if can_resume and again.output is not None and not again.options.get("single"):
-            options = dict(again.options)
-            if not options.get("overwrite") or _has_left_work(record):  # else the old output is still to be replaced
+        can_resume = "resume" in self._settings.grammar.verbs.get(submission.verb, ())
+        # Otherwise sort writes a single file.
+        can_resume &= submission.verb != "sort" or (submission.output or "").endswith("/")
+        if can_resume and submission.output is not None and not submission.options.get("single"):
+            options = dict(submission.options)
+            # Keep overwrite only if the old output has not been replaced yet.
+            if not options.get("overwrite") or _has_left_work(record):
                 options = {name: value for name, value in options.items() if name != "overwrite"} | {"resume": True}
-            again = msgspec.structs.replace(again, options=options)
-        return await self.submit(who, again, key, identity)
+            submission = msgspec.structs.replace(submission, options=options)
+        return await self.submit(who, submission, key, identity)
 
     async def delete(self, who: Caller, identity: str) -> None:
         """Removes a job that has ended from the history. Its output stays."""
-        # somebody may have removed it by hand
         job = self._check_owner(who, identity)
+        # The record may have been removed manually.
         record = job_by_id(identity)
         if (record or job).state in LIVE:
             raise Refusal(409, "not_ended", f"job {identity} has not ended: cancel it first")
         await self._watch.look()
-        if self._watch.is_followed(identity):  # without its record, the next service might run it again
+        if self._watch.is_followed(identity):  # without its record, a restarted service might run it again
             raise Refusal(503, "unavailable", f"the outcome of job {identity} is not recorded yet: try again")
         await self._database.write(lambda db: audit(db, who, "deleted", identity))
         if record is not None:
@@ -226,9 +236,9 @@ class JobController:
         remove_variables(variables_path(self._database.folder, job.id))
         self._changes.tell(identity, "deleted", {"id": identity})
 
-    def _check_owner(self, who: Caller, identity: str) -> Job:
+    def _check_owner(self, caller: Caller, identity: str) -> Job:
         job = self.job(identity)
-        who.check_owns(f"job {identity}", job.owner)
+        caller.check_owns(f"job {identity}", job.owner)
         return job
 
 
@@ -242,13 +252,14 @@ async def _remove(record: StoredJob) -> None:
 
 
 def _has_left_work(record: StoredJob) -> bool:
-    """Whether a job was planned, and its output has work to go on with. A cancel removes that."""
+    """Returns whether a job was planned and its output holds resumable work. Cancelling removes that work."""
     output = output_of(record) if "cwd" in record.about else None
-    if output is not None and is_url(output):  # the service asks no store; to start over is never wrong
+    # The service does not contact object stores. Starting over is always safe.
+    if output is not None and is_url(output):
         return record.state in ("interrupted", "crashed")
     return output is not None and (output.startswith("cluster:") or os.path.isdir(os.path.join(output, WORK)))
 
 
 def _interrupt(record: StoredJob) -> None:
-    """Sends SIGTERM to the process of a job. The lock shows that its number has not gone to another one."""
+    """Sends SIGTERM to a job's process if its record is still locked, which shows that the PID was not reused."""
     signal_if(record.summary().pid, signal.SIGTERM, lambda: is_locked(record.folder))

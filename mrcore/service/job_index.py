@@ -1,4 +1,4 @@
-"""The table of all jobs, by which the service pages and searches. But for jobs that wait, records can give it anew."""
+"""The table of all jobs, for paging and searching. Except for queued jobs, it can be rebuilt from job records."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from mrcore.service.messages import Job, JobPage, Limit, State
 
 _JOB = msgspec.json.Decoder(Job)
 _Short = Annotated[str, msgspec.Meta(max_length=200)]
-WORDS_MAX = 300  # characters of a job that a search looks at
+WORDS_MAX = 300  # characters of searchable text per job
 
 
 class JobFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -36,21 +36,22 @@ class JobFilter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def put_job(db: sqlite3.Connection, job: Job) -> None:
     """Writes the row of a job."""
     words = " ".join([job.id, job.name, job.verb, job.owner, job.output or "", *job.inputs]).casefold()[:WORDS_MAX]
-    kept = {name: value for name, value in msgspec.structs.asdict(job).items() if name != "operators"}  # only live
-    row = job.id, job.state, job.owner, job.verb, words, job.ended, msgspec.json.encode(kept)
+    # ``operators`` is live state and is not stored.
+    fields = {name: value for name, value in msgspec.structs.asdict(job).items() if name != "operators"}
+    row = job.id, job.state, job.owner, job.verb, words, job.ended, msgspec.json.encode(fields)
     db.execute("INSERT OR REPLACE INTO jobs VALUES (?, ?, ?, ?, ?, ?, ?)", row)
 
 
 def drop_job(db: sqlite3.Connection, identity: str) -> None:
-    """Removes the row of a job, and its order."""
+    """Removes a job from the ``jobs`` and ``queue`` tables."""
     for table in ("jobs", "queue"):
         db.execute(f"DELETE FROM {table} WHERE id = ?", (identity,))
 
 
 def drop_damaged_rows(db: sqlite3.Connection) -> list[str]:
-    """Removes rows whose bytes are damaged, which SQLite does not notice; returns the IDs of waiting jobs now lost.
+    """Removes rows with corrupt JSON, which SQLite does not detect. Returns the IDs of queued jobs that were lost.
 
-    Records give the rows of the others anew.
+    The rows of all other jobs are rebuilt from their records.
     """
     lost = []
     for identity in _damaged(db, "SELECT id, job FROM jobs", Job):
@@ -64,14 +65,15 @@ def drop_damaged_rows(db: sqlite3.Connection) -> list[str]:
 
 
 def _damaged(db: sqlite3.Connection, query: str, kind: type[Job | JobOrder]) -> list[str]:
-    found = []
+    """Returns the IDs of the rows whose JSON does not decode as ``kind``."""
+    corrupt_ids = []
     decoder = msgspec.json.Decoder(kind)
-    for identity, data in db.execute(query):
+    for job_id, data in db.execute(query):
         try:
             decoder.decode(data)
         except (msgspec.MsgspecError, ValueError, TypeError):
-            found.append(identity)
-    return found
+            corrupt_ids.append(job_id)
+    return corrupt_ids
 
 
 def decode_job(data: bytes) -> Job:
@@ -79,22 +81,22 @@ def decode_job(data: bytes) -> Job:
     return _JOB.decode(data)
 
 
-def find_jobs(db: sqlite3.Connection, wanted: JobFilter) -> JobPage:
-    """Returns a page. Cost: one pass over an index, to count the jobs that fit."""
-    equal = {"state": wanted.state, "owner": wanted.owner, "verb": wanted.verb}
+def find_jobs(db: sqlite3.Connection, query: JobFilter) -> JobPage:
+    """Returns a page of matching jobs, newest first. Counting the matches takes one pass over an index."""
+    equal = {"state": query.state, "owner": query.owner, "verb": query.verb}
     conditions = [(f"{name} = ?", value) for name, value in equal.items() if value is not None]
-    conditions += [("instr(words, ?)", word) for word in wanted.search.casefold().split()]
+    conditions += [("instr(words, ?)", word) for word in query.search.casefold().split()]
     where = " AND ".join(["1", *[text for text, _ in conditions]])
     values = [value for _, value in conditions]
-    table = "jobs" if len(conditions) == (wanted.state is not None) else "jobs INDEXED BY jobs_to_search"
+    table = "jobs" if len(conditions) == (query.state is not None) else "jobs INDEXED BY jobs_to_search"
     (total,) = db.execute(f"SELECT count(*) FROM {table} WHERE {where}", values).fetchone()
     page = f"SELECT id FROM {table} WHERE {where} AND id < ? ORDER BY id DESC LIMIT ?"
     rows = db.execute(
         f"SELECT job FROM jobs WHERE id IN ({page}) ORDER BY id DESC",
-        [*values, wanted.cursor or "~", wanted.limit + 1 if total else 0],
+        [*values, query.cursor or "~", query.limit + 1 if total else 0],
     ).fetchall()
-    jobs = [decode_job(data) for (data,) in rows[: wanted.limit]]
-    return JobPage(jobs, jobs[-1].id if len(rows) > wanted.limit else None, total)
+    jobs = [decode_job(data) for (data,) in rows[: query.limit]]
+    return JobPage(jobs, jobs[-1].id if len(rows) > query.limit else None, total)
 
 
 def count_jobs(db: sqlite3.Connection) -> dict[str, int]:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_reader import StoredJob
 
 READ_BYTES = 1 << 20
-"""Of a job's events at one look: enough for 25,000 tasks a second."""
+"""The most bytes of a job's events to read per poll: enough for 25,000 tasks a second."""
 
 
 class _Read:
@@ -29,7 +29,7 @@ class _Read:
 
 
 class JobMeters:
-    """See the module."""
+    """Derives job and attempt metrics from the event logs of running jobs."""
 
     def __init__(self) -> None:
         self._jobs: dict[str, _Read] = {}
@@ -40,25 +40,28 @@ class JobMeters:
         self._input = Metric("mrcore_input_bytes_total", "Bytes of input that jobs have read.").set(0)
 
     def read(self, record: StoredJob, job: Job, *, from_start: bool) -> None:
-        """Counts what is new in a record. Without ``from_start``, an earlier service may have counted the rest."""
-        if (read := self._jobs.get(job.id)) is None:
-            read = _Read(EventTail(record), 0)
-            self._jobs[job.id] = read
+        """Adds a job's new events to the metrics.
+
+        Without ``from_start``, a long backlog is skipped, since the service may have counted it before a restart.
+        """
+        if (cursor := self._jobs.get(job.id)) is None:
+            cursor = _Read(EventTail(record), 0)
+            self._jobs[job.id] = cursor
             if not from_start and _size_of_events(record) > READ_BYTES:
-                read.tail.offset = _size_of_events(record)
-                read.bytes_in = job.bytes_in
-        self._input.add(max(0, job.bytes_in - read.bytes_in))
-        read.bytes_in = max(read.bytes_in, job.bytes_in)
-        for _, data in read.tail.read(READ_BYTES):
+                cursor.tail.offset = _size_of_events(record)
+                cursor.bytes_in = job.bytes_in
+        self._input.add(max(0, job.bytes_in - cursor.bytes_in))
+        cursor.bytes_in = max(cursor.bytes_in, job.bytes_in)
+        for _, data in cursor.tail.read(READ_BYTES):
             if (line := decode_line(data)) is None:
                 continue
             if line.event == "phase":
-                read.phases[f"{line.step}.{line.stage}"] = line.name
+                cursor.phases[f"{line.step}.{line.stage}"] = line.name
             elif line.event == "start":
-                read.open[line.attempt] = read.phases.get(line.attempt.rsplit(".", 2)[0], job.phase), line.t
-            elif line.event == "end" and (began := read.open.pop(line.attempt, None)) is not None:
-                self._attempts.add(1, began[0], line.outcome)
-                self._seconds.observe((line.t - began[1]) / 1e9, began[0])
+                cursor.open[line.attempt] = cursor.phases.get(line.attempt.rsplit(".", 2)[0], job.phase), line.t
+            elif line.event == "end" and (start := cursor.open.pop(line.attempt, None)) is not None:
+                self._attempts.add(1, start[0], line.outcome)
+                self._seconds.observe((line.t - start[1]) / 1e9, start[0])
 
     def end(self, job: Job) -> None:
         """Counts a job that has ended."""
@@ -68,13 +71,13 @@ class JobMeters:
             self._job_seconds.observe(job.seconds)
 
     def forget(self, identity: str) -> None:
-        """Reads no more of a job."""
+        """Stops tracking a job's events."""
         self._jobs.pop(identity, None)
 
     def metrics(self) -> list[Metric]:
-        """Returns all, as of now."""
+        """Returns all job metrics with their current values."""
         running = Metric("mrcore_tasks_running", "Running attempts.", "phase")
-        phases = collections.Counter([phase for read in self._jobs.values() for phase, _ in read.open.values()])
+        phases = collections.Counter([phase for cursor in self._jobs.values() for phase, _ in cursor.open.values()])
         for phase in ("map", "reduce", *phases):
             running.set(phases[phase], phase)
         return [self._finished, self._job_seconds, running, self._attempts, self._seconds, self._input]

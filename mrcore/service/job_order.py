@@ -1,4 +1,4 @@
-"""What the service tells the process of a job. The process keeps it in the job's record, as ``served``."""
+"""The instructions that the service passes to a job's process, which stores them in its record as ``served``."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ class JobOrder(msgspec.Struct, frozen=True):
 
     Attributes:
         words: the command line, without ``mrcore``.
-        roots: where the job may read. Its process looks at each input, because a folder may hold links.
-        memory: bytes that it takes of the service's machine.
-        resumes: the ID of the job whose work it goes on with.
-        traceparent: the header of the request, which names the span above the job's.
-        is_admin: whether the job may replace the outputs of others.
-        variables: the file with the values of the submission's variables, which has only their names here.
+        roots: where the job may read. Its process checks each input file, because a directory may hold symlinks.
+        memory: the bytes reserved on the service's machine.
+        resumes: the ID of the job that this one resumes.
+        traceparent: the request header that identifies the parent of the job's span.
+        is_admin: whether the job may replace the outputs of other users.
+        variables: the path of the file with the values of the environment variables. ``submission`` has only their
+            names.
     """
 
     id: str
@@ -33,5 +34,5 @@ class JobOrder(msgspec.Struct, frozen=True):
     variables: str = ""
 
     def about(self) -> dict[str, object]:
-        """Returns what the record of the job begins with."""
+        """Returns the initial metadata of the job's record."""
         return {"verb": self.submission.verb, "argv": ["mrcore", *self.words], "served": msgspec.to_builtins(self)}
