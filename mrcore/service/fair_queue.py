@@ -61,7 +61,7 @@ class FairQueue:
     def first(self, running: Collection[Ticket]) -> Ticket | None:
         """Returns the job that should start next, or None if the queue is empty."""
 
-        def place(owner: str) -> tuple[int, int, tuple[int, str]]:
+        def rank(owner: str) -> tuple[int, int, tuple[int, str]]:
             return sum([ticket.owner == owner for ticket in running]), self._turns.get(owner, 0), self._heaps[owner][0]
 
-        return self._waiting[self._heaps[min(self._heaps, key=place)][0][1]] if self._heaps else None
+        return self._waiting[self._heaps[min(self._heaps, key=rank)][0][1]] if self._heaps else None
