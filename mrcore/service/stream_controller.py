@@ -1,10 +1,10 @@
-"""What callers do with streams: start, stop, drain and forget them. Its methods raise Refusal, or OSError.
+"""Starts, stops, drains and deletes streams. The methods raise Refusal or OSError.
 
-The service holds nothing of a stream that a later one would need: locks and files say all. To stop or drain one that
-runs, it starts ``mrcore stream stop`` or ``drain``, so that works for streams that were started by hand, too.
+Everything that must survive a restart of the service is in files and locks. To stop or drain a running stream, the
+service runs ``mrcore stream stop`` or ``drain``, which also works for streams that were started manually.
 
 A stream's bundle is kept until it is drained or deleted. A standby shows as ``starting``. An ended stream whose state
-is in a store has no figures here; only ``mrcore stream show URL`` has them.
+is in an object store has no statistics here; only ``mrcore stream show URL`` has them.
 """
 
 from __future__ import annotations
@@ -57,21 +57,24 @@ class StreamController:
         self._note = note
         self._lines = StreamLines(settings, bundles)
         self._changing = asyncio.Lock()
-        self._asked: set[tuple[str, str]] = set()  # ID and action of each command that waits for a stream's end
+        self._asked: set[tuple[str, str]] = set()  # (stream ID, action) of each running stop or drain command
         self.restarts = StreamRestarts(database, self._changing, settings.restarts_max, self._restart, note)
 
     async def all(self) -> list[Stream]:
         """Returns all streams."""
-        return [self._now(one) for one in await asyncio.to_thread(all_streams)]
+        return [self._now(stream) for stream in await asyncio.to_thread(all_streams)]
 
     async def detail(self, identity: str) -> StreamDetail:
-        """Returns all about a stream."""
+        """Returns the full description of a stream."""
         if (stream := await asyncio.to_thread(find_stream, identity)) is None:
             raise Refusal(404, "no_stream", f"no stream {identity}: it was deleted or never existed: see the list")
         return self._now(stream)
 
     def _now(self, stream: S) -> S:
-        """A stream has not ended while a command still asks it to, because that one would end its next run too."""
+        """Updates and returns a stream's description to reflect a pending stop, drain or restart.
+
+        A stream counts as alive while a stop or drain command is running, since that command would also end a new run.
+        """
         if (stream.id, "stop") in self._asked:
             stream.state = "stopping"
             stream.can_start = False
@@ -85,34 +88,36 @@ class StreamController:
     # ---- starting ---------------------------------------------------------------------------------
 
     async def start(self, who: Caller, new: NewStream, key: str | None, again: str | None = None) -> Stream:
-        """Starts a stream. For a key that this token has sent before, it only returns the stream of then."""
-        return await asyncio.shield(self._start(who, new, key, again))  # even if its caller goes
+        """Starts a stream. If this token has used the idempotency ``key`` before, only returns the earlier stream."""
+        return await asyncio.shield(self._start(who, new, key, again))  # finish even if the client disconnects
 
-    async def start_again(self, who: Caller, identity: str, key: str | None) -> Stream:
-        """Starts a stream as it was started last. Its paths and options are judged anew."""
-        stream = _check_owner(who, await self.detail(identity))
+    async def start_again(self, caller: Caller, identity: str, key: str | None) -> Stream:
+        """Starts a stream with its last submission. Its paths and options are validated again."""
+        stream = _check_owner(caller, await self.detail(identity))
         if stream.submission is None:
             raise _not_served(identity, "run its command again")
-        return await self.start(who, stream.submission, key, identity)
+        return await self.start(caller, stream.submission, key, identity)
 
-    async def _start(self, who: Caller, new: NewStream, key: str | None, again: str | None) -> Stream:
-        digest = hashlib.sha256(msgspec.json.encode(("stream", new, again), order="sorted")).digest()
+    async def _start(self, caller: Caller, submission: NewStream, key: str | None, expected_id: str | None) -> Stream:
+        digest = hashlib.sha256(msgspec.json.encode(("stream", submission, expected_id), order="sorted")).digest()
         async with self._changing:
-            row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", who.name, key)
+            row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", caller.name, key)
             if row is not None and row[0] != digest:
                 raise Refusal(422, "key_used", f"this Idempotency-Key was used for {row[1]}: choose another")
             if row is not None:
                 return brief(await self.detail(row[1]))
-            folder, order = await asyncio.to_thread(self._prepare, who, new, again)
-            await self._database.write(lambda db: audit(db, who, "started stream", folder.id))
+            folder, order = await asyncio.to_thread(self._prepare, caller, submission, expected_id)
+            await self._database.write(lambda db: audit(db, caller, "started stream", folder.id))
             await self._launch(folder, order)
             if key is not None:  # last, because a key without a process would keep a retry from starting one
-                kept = who.name, key, digest, folder.id, order.started
-                await self._database.write(lambda db: db.execute("INSERT OR IGNORE INTO keys VALUES (?,?,?,?,?)", kept))
+                key_row = caller.name, key, digest, folder.id, order.started
+                await self._database.write(
+                    lambda db: db.execute("INSERT OR IGNORE INTO keys VALUES (?,?,?,?,?)", key_row)
+                )
             return brief(await self.detail(folder.id))
 
     async def _restart(self, folder: StreamFolder, last: StreamOrder) -> None:
-        """Starts a stream that has crashed. Its paths and options are judged anew. The caller holds ``_changing``."""
+        """Restarts a crashed stream after validating its paths and options again. The caller holds ``_changing``."""
 
         def renew() -> StreamOrder:
             state = self._state_of(last.submission, folder.id)
@@ -126,67 +131,79 @@ class StreamController:
         self._database.write_later(lambda db: audit(db, ON_MACHINE, "restarted stream", folder.id))
 
     async def _launch(self, folder: StreamFolder, order: StreamOrder) -> None:
-        ended = self.restarts.watch(folder.id)
+        """Records the start durably, and spawns the stream's process with its lock and log."""
+        on_exit = self.restarts.watch(folder.id)
         lock, log = await asyncio.to_thread(folder.begin, order)
         try:
             if order.restarts:
                 with contextlib.suppress(OSError):
                     os.write(log, f"mrcore: {order.started}: restart {order.restarts_total}\n".encode())
-            process = start_with_files(["-m", RUNNER, folder.id], lock, log, order.roots[0], ended)
+            process = start_with_files(["-m", RUNNER, folder.id], lock, log, order.roots[0], on_exit)
             write_pid(lock, process.pid)
         except OSError:
-            if not order.restarts:  # its caller hears that it was not started
+            if not order.restarts:  # a manual start reports the error, so it must not be retried later
                 folder.keep_down()
             raise
         finally:
             os.close(lock)
             os.close(log)
 
-    def _state_of(self, new: NewStream, again: str | None) -> str:
-        state = self._lines.state_of(new)
-        if again not in (None, stream_id(os.fsencode(state))):
-            raise Refusal(409, "state_moved", f"{new.state} now resolves to another folder: start a new stream with it")
+    def _state_of(self, submission: NewStream, expected_id: str | None) -> str:
+        """Returns the resolved state location. Raises Refusal if it no longer matches ``expected_id``."""
+        state = self._lines.state_of(submission)
+        if expected_id not in (None, stream_id(os.fsencode(state))):
+            raise Refusal(
+                409, "state_moved", f"{submission.state} now resolves to another directory: start a new stream with it"
+            )
         return state
 
-    def _prepare(self, who: Caller, new: NewStream, again: str | None) -> tuple[StreamFolder, StreamOrder]:
-        state = self._state_of(new, again)
+    def _prepare(self, caller: Caller, new: NewStream, expected_id: str | None) -> tuple[StreamFolder, StreamOrder]:
+        """Checks that the caller may start the stream, and returns its directory and start instructions."""
+        state = self._state_of(new, expected_id)
         folder = StreamFolder(stream_id(os.fsencode(state)))
-        owner = who.name
-        if (old := find_stream(folder.id, is_whole=False)) is not None:
-            owner = _check_owner(who, old).owner or owner
-            if self._now(old).state in ALIVE:
-                raise Refusal(409, "already_running", f"stream {old.id} uses this state: {new.state}: stop it first")
-            if old.state == "drained" and os.path.isdir(state):
-                raise Refusal(409, "drained", f"stream {old.id} was drained: name another state and output")
+        owner = caller.name
+        if (existing := find_stream(folder.id, is_whole=False)) is not None:
+            owner = _check_owner(caller, existing).owner or owner
+            if self._now(existing).state in ALIVE:
+                raise Refusal(
+                    409, "already_running", f"stream {existing.id} uses this state: {new.state}: stop it first"
+                )
+            if existing.state == "drained" and os.path.isdir(state):
+                raise Refusal(409, "drained", f"stream {existing.id} was drained: name another state and output")
         self._check_room(folder.id)
-        words = self._lines.of_stream(new, state, Submitter(owner, who.may("admin")))
+        words = self._lines.of_stream(new, state, Submitter(owner, caller.may("admin")))
         settings = self._settings
-        most = settings.restarts_max if new.max_restarts is None else new.max_restarts
-        order = StreamOrder(owner, time_text(), new, state, words, settings.roots, _mark(state), who.may("admin"), most)
+        restarts_max = settings.restarts_max if new.max_restarts is None else new.max_restarts
+        order = StreamOrder(
+            owner, time_text(), new, state, words, settings.roots, _mark(state), caller.may("admin"), restarts_max
+        )
         return folder, order
 
     def _check_room(self, identity: str, *, counts_waiting: bool = True) -> None:
-        """A stream that waits for its restart keeps its place against new ones."""
-        known = served_ids()
-        most = self._settings.streams_max
-        others = [one for one in map(StreamFolder, known) if one.id != identity]
-        if sum([one.is_alive or (counts_waiting and _is_restarting(one)) for one in others]) >= most:
+        """Raises Refusal if too many streams are running or stored.
+
+        With ``counts_waiting``, a stream that awaits a restart counts as running, so new streams cannot take its slot.
+        """
+        stream_ids = served_ids()
+        streams_max = self._settings.streams_max
+        others = [folder for folder in map(StreamFolder, stream_ids) if folder.id != identity]
+        if sum([folder.is_alive or (counts_waiting and _is_restarting(folder)) for folder in others]) >= streams_max:
             remedy = "stop one, or ask for a higher limit"
-            raise Refusal(409, "too_many", f"the --streams limit is reached ({most}): {remedy}")
-        if len(known) >= KEPT_MAX and identity not in known:
+            raise Refusal(409, "too_many", f"the --streams limit is reached ({streams_max}): {remedy}")
+        if len(stream_ids) >= KEPT_MAX and identity not in stream_ids:
             raise Refusal(409, "too_many", f"the service knows {KEPT_MAX:,} streams: delete some that have ended")
 
     # ---- ending -----------------------------------------------------------------------------------
 
     async def end(self, who: Caller, identity: str, action: Literal["stop", "drain", "kill"]) -> Stream:
-        """Asks a stream to end, and does not wait for that."""
+        """Requests a stream to stop, drain or be killed, and returns its summary without waiting."""
         async with self._changing:
             stream = _check_owner(who, await self.detail(identity))
             folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
                 remedy = "drain it when it runs" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
-            if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be somebody's notebook
+            if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be a user's notebook
                 raise _not_served(identity, "stop it without kill")
             await asyncio.to_thread(folder.keep_down)
             if stream.state == "restarting":
@@ -194,17 +211,19 @@ class StreamController:
                     await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
             elif action == "kill":
                 folder.send(signal.SIGKILL)
-            elif stream.state == "starting":  # it has no state yet at which the command could ask it
+            elif stream.state == "starting":  # ``mrcore stream stop`` needs its state, which does not exist yet
                 folder.send(signal.SIGTERM)
                 with contextlib.suppress(OSError):  # the signal may come before the process handles it
                     await asyncio.to_thread(folder.write_end, StreamEnd("stopped"))
             elif (record := await asyncio.to_thread(record_of, identity)) is not None and not record.outcome:
                 self._ask(identity, action, record.state)
-            with contextlib.suppress(Refusal):  # to end a stream is how one makes room on a full disk
+            with contextlib.suppress(Refusal):  # stopping must work on a full disk, since it frees space
                 await self._database.write(lambda db: audit(db, who, _AUDITED[action], identity))
             return brief(await self.detail(identity))
 
     def _ask(self, identity: str, action: str, state: str) -> None:
+        """Runs ``mrcore stream ACTION`` in the background, unless it is already running for this stream."""
+
         def ended(status: int) -> None:
             self._asked.discard((identity, action))
             if status:
@@ -215,7 +234,7 @@ class StreamController:
             self._asked.add((identity, action))
 
     async def delete(self, who: Caller, identity: str) -> None:
-        """Forgets a stream that has ended."""
+        """Deletes the record and log of a stream that has ended. Its state and output are kept."""
         async with self._changing:
             if _check_owner(who, await self.detail(identity)).state in ALIVE:
                 raise Refusal(409, "not_ended", f"stream {identity} has not ended: stop it first")
@@ -224,6 +243,7 @@ class StreamController:
 
 
 def _mark(state: str) -> str:
+    """Returns the identifier of the last run that used a state, or "" if there was none."""
     path = os.fsencode(state)
     return mark_of(record_of(stream_id(path), state) if is_url(state) else find_record(path))
 
@@ -239,8 +259,8 @@ def _forget(identity: str) -> None:
     StreamFolder(identity).remove()
 
 
-def _check_owner(who: Caller, stream: StreamDetail) -> StreamDetail:
-    who.check_owns(f"stream {stream.id}", stream.owner)
+def _check_owner(caller: Caller, stream: StreamDetail) -> StreamDetail:
+    caller.check_owns(f"stream {stream.id}", stream.owner)
     return stream
 
 

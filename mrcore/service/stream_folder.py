@@ -1,7 +1,7 @@
-"""What the service keeps of a stream that it has started; ``docs/reference/formats/history.md`` lists the files.
+"""The service's files for each stream that it has started; ``docs/reference/formats/history.md`` lists them.
 
-The service locks a new file and hands it to the stream's process. So from before that process exists until its end, the
-lock says that it lives, also to a later service.
+The service locks a new file and passes the descriptor to the stream's process. The lock is thus held from before the
+process starts until it exits, and shows even a restarted service whether the stream is alive.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ _WANTED = "wanted"
 
 
 class StreamOrder(msgspec.Struct, frozen=True):
-    """The last start of a stream.
+    """The instructions for the latest start of a stream.
 
     Attributes:
-        state: its path, without links.
+        state: the path of its state, with symlinks resolved.
         words: the command line, without ``mrcore``.
         roots: where it may read.
-        previous: process and start of the record that the state had before.
-        is_admin: whether an admin has started it.
-        max_restarts: in a row; None: release 0.9.0 has written this.
-        restarts, restarts_total: how many led to this start: in a row, and since somebody has started it.
-        last_error: why the run before has ended, if this is a restart.
+        previous: the PID and start time of the previous run that used this state.
+        is_admin: whether an admin started it.
+        max_restarts: the limit on consecutive restarts, or None in files written by release 0.9.0.
+        restarts, restarts_total: the consecutive restarts up to this start, and the total since the last manual start.
+        last_error: why the previous run ended, if this is a restart.
     """
 
     owner: str
@@ -59,7 +59,7 @@ class StreamOrder(msgspec.Struct, frozen=True):
 
 
 class StreamEnd(msgspec.Struct, frozen=True):
-    """How the process of a stream has ended. Unlike its record, this also says why it could not begin.
+    """How a stream's process ended. Unlike the stream's record, this also covers failures to start.
 
     Attributes:
         is_permanent: a restart would fail in the same way.
@@ -74,7 +74,7 @@ class StreamEnd(msgspec.Struct, frozen=True):
 
 
 def served_ids() -> list[str]:
-    """Returns the IDs of the streams that have a folder."""
+    """Returns the IDs of the streams for which the service has a directory."""
     try:
         return [name for name in os.listdir(_root()) if ID.fullmatch(name)]
     except FileNotFoundError:
@@ -82,7 +82,7 @@ def served_ids() -> list[str]:
 
 
 class StreamFolder:
-    """The folder of one stream, which need not exist. Methods that write raise OSError."""
+    """The service's directory for one stream, which need not exist. Methods that write raise OSError."""
 
     def __init__(self, identity: str) -> None:
         self.id = identity
@@ -90,12 +90,12 @@ class StreamFolder:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the process that the service has started lives."""
+        """Whether the process that the service started is still running."""
         return is_locked(os.fsencode(self._path))
 
     @property
     def pid(self) -> int | None:
-        """The number of that process; None: it is not written yet."""
+        """The PID of the stream's process, or None if it has not been written yet."""
         return self._read(LOCK, int)
 
     @property
@@ -104,22 +104,22 @@ class StreamFolder:
         return os.path.exists(self._in(_WANTED))
 
     def order(self) -> StreamOrder | None:
-        """Returns the last start; None if there is none, or it is damaged."""
+        """Returns the instructions for the latest start, or None if they are missing or corrupt."""
         return self._read(_ORDER, StreamOrder)
 
     def end(self) -> StreamEnd | None:
-        """Returns what the process has said of its end."""
+        """Returns how the process ended, or None if that was not recorded."""
         return self._read(_END, StreamEnd)
 
     def begin(self, order: StreamOrder) -> tuple[int, int]:
-        """Makes a start durable. Returns the descriptors of the lock and of the log, for the process."""
+        """Records a start durably. Returns the descriptors of the lock and the log, to pass to the process."""
         make_folders(os.fsencode(self._path))
         with contextlib.ExitStack() as undo:
             undo.callback(os.close, log := self._open(_LOG, os.O_APPEND))
             undo.callback(os.close, lock := self._open(f"{LOCK}.new", os.O_TRUNC))
-            lock_file(lock)  # nobody tests the lock of a file with this name
+            lock_file(lock)  # no other process tests the lock under the temporary name
             os.rename(self._in(f"{LOCK}.new"), self._in(LOCK))
-            self.shorten_log()  # a process that dies at once never does
+            self.shorten_log()  # a process that crashes at startup never does this itself
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self._in(_END))
             self.write_order(order)
@@ -127,7 +127,7 @@ class StreamFolder:
         return lock, log
 
     def write_order(self, order: StreamOrder) -> None:
-        """Replaces the order, and marks the stream as wanted if the order allows restarts."""
+        """Stores the start instructions, and enables or disables restarts according to ``max_restarts``."""
         self._replace(_ORDER, order)
         if order.max_restarts:
             os.close(self._open(_WANTED, 0))
@@ -142,11 +142,11 @@ class StreamFolder:
             self._sync()
 
     def write_end(self, end: StreamEnd) -> None:
-        """Notes how the process ends."""
+        """Records how the process ended."""
         self._replace(_END, end)
 
     def send(self, number: int) -> None:
-        """Sends a signal to the process. The lock shows that its number has not gone to another one."""
+        """Signals the stream's process if the lock is still held, which shows that its PID was not reused."""
         if (pid := self.pid) is not None and pid > 1:
             signal_if(pid, number, lambda: self.is_alive)
 
@@ -160,20 +160,20 @@ class StreamFolder:
             return b""
 
     def shorten_log(self) -> None:
-        """Keeps only the end of a log that has grown too large. What is printed at this moment may be lost."""
+        """Truncates an oversized log to its last ``LOG_KEPT_BYTES``. Concurrent output may be lost."""
         if os.path.getsize(self._in(_LOG)) > LOG_BYTES_MAX:
-            kept = self.log_end(LOG_KEPT_BYTES)
+            tail = self.log_end(LOG_KEPT_BYTES)
             with open(self._open(_LOG, os.O_APPEND | os.O_TRUNC), "ab") as file:
-                file.write(kept)
+                file.write(tail)
 
     def remove(self) -> None:
-        """Removes the folder."""
+        """Removes the directory."""
         with contextlib.suppress(FileNotFoundError):
             remove_tree(self._path)
 
     def _sync(self) -> None:
         fd = os.open(self._path, os.O_RDONLY | os.O_CLOEXEC)
-        with contextlib.suppress(OSError):  # some file systems cannot sync a folder
+        with contextlib.suppress(OSError):  # some file systems cannot sync a directory
             os.fsync(fd)
         os.close(fd)
 
@@ -195,8 +195,8 @@ class StreamFolder:
 
 
 def write_pid(lock: int, pid: int) -> None:
-    """Notes who holds a lock. Both the service and the process do so, because either may die first."""
-    with contextlib.suppress(OSError):  # on a full disk the stream ends soon, and says why
+    """Writes the stream's PID into its lock file. Both service and stream do this, since either may die first."""
+    with contextlib.suppress(OSError):  # on a full disk, the stream soon fails and reports it
         os.pwrite(lock, b"%d" % pid, 0)
 
 

@@ -24,76 +24,84 @@ if TYPE_CHECKING:
 
 
 class StreamLines(CommandLines):
-    """See the module."""
+    """Validates stream submissions and builds their command lines."""
 
     takes_urls = False
 
     def state_of(self, new: NewStream) -> str:
-        """Returns the path of a stream's state, or its URL with a slash at the end, as the stream itself names it."""
+        """Returns the resolved path of a stream's state, or its URL with a trailing slash, as the stream spells it."""
         state = Allowed(self._settings.roots).resolve_output(new.state)
         return state.removesuffix("/") + "/" if is_url(state) else state
 
-    def of_stream(self, new: NewStream, state: str, who: Submitter) -> list[str]:
-        """Returns the words of a stream's command.
+    def of_stream(self, submission: NewStream, state: str, submitter: Submitter) -> list[str]:
+        """Returns the command-line arguments of a stream.
 
         Args:
-            state: from :meth:`state_of`.
+            state: the result of :meth:`state_of`.
         """
         grammar = self._settings.grammar
-        refuse_secrets([new.file, *new.arguments, *new.options.values()])
+        refuse_secrets([submission.file, *submission.arguments, *submission.options.values()])
         try:
-            words = ["stream", "run"] if new.verb == "run" else [new.verb, "--follow"]
-            words += [f"--state={state}", *self._options(new.options, grammar.streams[new.verb])]
-            words += [*self._stream_fields(new, state), *self._stream_places(new)]
+            words = ["stream", "run"] if submission.verb == "run" else [submission.verb, "--follow"]
+            words += [f"--state={state}", *self._options(submission.options, grammar.streams[submission.verb])]
+            words += [*self._stream_fields(submission, state), *self._stream_places(submission)]
             if any("\0" in word for word in words) or sum(map(len, words)) > WORDS_BYTES_MAX:
-                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a folder instead of its files")
+                raise UsageError("the command contains a NUL or exceeds 1 MiB: name a directory instead of its files")
             grammar.check(words)
-            if not is_url(state):  # only the stream can ask the store what is there, and so whether it has an owner
-                check_place(who, state, "state")
-            if new.output is not None and not server_kind(new.output):
-                check_place(who, self.allowed.resolve_output(new.output), "output")
+            if not is_url(state):  # only the stream can check whether the objects exist, and so have an owner
+                check_place(submitter, state, "state")
+            if submission.output is not None and not server_kind(submission.output):
+                check_place(submitter, self.allowed.resolve_output(submission.output), "output")
         except UsageError as error:
             raise bad_request(str(error)) from error
         return words
 
-    def _stream_fields(self, new: NewStream, state: str) -> Iterator[str]:
-        if new.output is not None and server_kind(new.output):
-            yield f"--output={self.allowed.servers.output(new.output, new.options.get('table'))}"
-        elif new.output is not None:
-            output = self.allowed.resolve_output(new.output)
+    def _stream_fields(self, submission: NewStream, state: str) -> Iterator[str]:
+        """Yields the command-line options for a stream's output, workers and memory."""
+        if submission.output is not None and server_kind(submission.output):
+            yield f"--output={self.allowed.servers.output(submission.output, submission.options.get('table'))}"
+        elif submission.output is not None:
+            output = self.allowed.resolve_output(submission.output)
             if is_under(state, output) or is_under(output, state):
-                raise UsageError(f"state and output overlap: {new.state}: name two separate folders")
+                raise UsageError(f"state and output overlap: {submission.state}: name two separate folders")
             yield f"--output={output}"
-        elif new.verb != "run":
-            what = "counts" if new.verb == "wordcount" else "rows"
-            raise UsageError(f"no output for the {what}: name a folder, a topic or a database as output")
-        if new.resources.workers is not None:
-            yield f"--workers={new.resources.workers}"
-        if (asked := new.resources.memory) is not None:
-            if not 0 < (memory := parse_size(asked)) <= self._settings.memory:
-                raise UsageError(f"memory {asked}: this service has {show_size(self._settings.memory)}: ask for less")
+        elif submission.verb != "run":
+            result_kind = "counts" if submission.verb == "wordcount" else "rows"
+            raise UsageError(f"no output for the {result_kind}: name a folder, a topic or a database as output")
+        if submission.resources.workers is not None:
+            yield f"--workers={submission.resources.workers}"
+        if (requested := submission.resources.memory) is not None:
+            if not 0 < (memory := parse_size(requested)) <= self._settings.memory:
+                raise UsageError(
+                    f"memory {requested}: this service has {show_size(self._settings.memory)}: ask for less"
+                )
             yield f"--memory={memory}"
 
-    def _input(self, given: str) -> str:
-        """Returns an allowed path. A link to a log stays a link, because rotation may point it elsewhere.
+    def _input(self, raw_path: str) -> str:
+        """Returns an allowed input path or topic. A symlink to a log is kept, because rotation may retarget it.
 
-        The stream checks where it leads whenever it opens it.
+        The stream checks the link's target whenever it opens it.
         """
-        if server_kind(given):
-            return self.allowed.servers.topic(given)
-        path = self.allowed.resolve(given)
-        (folder, name) = os.path.split(given)
+        if server_kind(raw_path):
+            return self.allowed.servers.topic(raw_path)
+        path = self.allowed.resolve(raw_path)
+        (folder, name) = os.path.split(raw_path)
         with contextlib.suppress(Refusal):
             if os.path.islink(link := os.path.join(self.allowed.resolve(folder), name)) and not os.path.isdir(path):
                 return link
         return path
 
-    def _stream_places(self, new: NewStream) -> list[str]:
-        inputs = [self._input(one) for one in new.inputs]
-        if new.verb == "run":
-            return [self.job_file(Submission(file=new.file, bundle=new.bundle)), *inputs, "--", *new.arguments]
-        if new.file or new.bundle or new.arguments:
-            raise UsageError(f"{new.verb} takes no file, bundle or arguments: omit them, or use the verb run")
+    def _stream_places(self, submission: NewStream) -> list[str]:
+        inputs = [self._input(path) for path in submission.inputs]
+        if submission.verb == "run":
+            return [
+                self.job_file(Submission(file=submission.file, bundle=submission.bundle)),
+                *inputs,
+                "--",
+                *submission.arguments,
+            ]
+        if submission.file or submission.bundle or submission.arguments:
+            raise UsageError(f"{submission.verb} takes no file, bundle or arguments: omit them, or use the verb run")
         if not inputs:
             raise UsageError("no input: name files or folders as inputs")
         return inputs

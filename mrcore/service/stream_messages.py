@@ -1,8 +1,8 @@
-"""What the API takes and gives about streams; see :mod:`mrcore.service.messages`.
+"""API request and response types for streams; see :mod:`mrcore.service.messages`.
 
-``GET streams`` gives a :class:`StreamList`. ``GET streams/ID`` gives a :class:`StreamDetail`, and ``streams/ID/log``
-text. ``POST streams`` takes a :class:`NewStream`. It gives a :class:`Stream`, as do ``POST streams/ID/start``, ``stop``
-and ``drain``. A running stream says anew how far it is about once a second.
+``GET streams`` returns a :class:`StreamList`, ``GET streams/ID`` a :class:`StreamDetail`, and ``streams/ID/log`` text.
+``POST streams`` takes a :class:`NewStream`. It returns a :class:`Stream`, as do ``POST streams/ID/start``, ``stop`` and
+``drain``. A running stream reports its progress about once a second.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ class NewStream(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=T
     """A stream to be started.
 
     Attributes:
-        state: a folder or a URL under an allowed root. If it holds a stream's state, that stream resumes.
+        state: a directory or a URL under an allowed root. If it holds a stream's state, that stream resumes.
         verb: ``run`` for ``mrcore stream run``, or ``wordcount`` or ``convert`` for that command with ``--follow``.
-        inputs: files, folders or patterns under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
-        output: a folder for the rows, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
-            ``table``; unless the function says where they go.
+        inputs: files, directories or patterns under an allowed root, or allowed topics: ``kafka://HOST:PORT/TOPIC``.
+        output: a directory for the rows, an allowed topic, or ``postgresql://HOST:PORT/DATABASE`` with the option
+            ``table``. Omit it if the function defines its own sink.
         options: long options of the verb without their dashes, as in ``{"snapshot": "30s"}``.
         file: for ``run``, ``JOB.py`` or ``JOB.py:NAME``, in the bundle or else under ``--jobs-dir``.
         bundle: a blob with a zip of this file and its modules, or with the file alone.
-        arguments: for the function, after the inputs.
+        arguments: passed to the function, after the inputs.
         resources: by default one worker and 256 MiB. A stream never waits for them.
         name: a display name; by default the file or the verb.
-        max_restarts: how often in a row the service restarts it after a crash or a failure; 0: never. By default as
-            the service's ``--max-restarts`` says.
+        max_restarts: the limit on consecutive restarts after a crash or a failure; 0 disables restarts. The default is
+            the service's ``--max-restarts``.
     """
 
     state: Path
@@ -74,13 +74,13 @@ class StreamOperator(Struct, frozen=True):
     Attributes:
         kind: ``source``, ``table``, ``window``, ``changes``, ``process``, ``join``, ``join_asof``, ``sort``,
             ``aggregate`` or ``sink``.
-        inputs: the names of those whose rows it gets.
-        watermark: event time up to which it has got all rows, in the form of the stream's watermark.
-        state_bytes: what a ``process`` or a join by time holds; of any other, its files in the last checkpoint. Null:
-            it keeps no state, or there is no checkpoint yet.
-        rows_in: since the stream was started; as ``rows_out``. Null: it is a table.
-        rows_in_per_s: over the last ten seconds, or the last epoch if that was longer; as ``rows_out_per_s``. Null: it
-            is a table, or the stream does not run.
+        inputs: the names of its upstream operators.
+        watermark: the event time up to which it has received all rows, formatted like the stream's watermark.
+        state_bytes: the current state size of a ``process`` or a join by time; for other operators, the size of their
+            files in the last checkpoint. Null if it is stateless or there is no checkpoint yet.
+        rows_in: rows received since the stream was started, the period that ``rows_out`` also covers. Null for a table.
+        rows_in_per_s: the input rate over the last ten seconds, or the last epoch if that was longer.
+            ``rows_out_per_s`` covers the same period. Null for a table, or if the stream is not running.
         silent_s: for how long this source has been silent, if it holds back the watermark of other sources.
     """
 
@@ -101,23 +101,24 @@ class Stream(Struct, kw_only=True):
 
     Attributes:
         id: a hash of ``state_path``, so it stays the same when the stream is started again.
-        owner: the name of the token that has started it; empty: it was started on the service's machine.
+        owner: the name of the token that started it, or empty if it was started directly on the service's machine.
         can_start: whether it has ended, and the service knows how to start it again.
-        started: the last time.
-        updated: when it reported the figures below; null: never.
-        error: one line.
-        rows_per_s: rows that it reads, over the last ten seconds; as ``bytes_per_s`` and ``rows_out_per_s``.
-        lag_bytes: unread bytes of its current files; null: unknown, or it reads messages.
-        lag_messages: how many offsets of its topics it has not read yet; null: it reads none, or does not run.
-        outages: the error of each server for which it waits.
+        started: when it was last started.
+        updated: when it last reported the statistics below, or null if it never has.
+        error: a one-line error message.
+        rows_per_s: the input rate over the last ten seconds. ``bytes_per_s`` and ``rows_out_per_s`` cover the same
+            period.
+        lag_bytes: the unread bytes of its current files. Null if unknown, or if it reads messages.
+        lag_messages: the unread offsets of its topics. Null if it reads no topic, or is not running.
+        outages: the error from each unavailable server that it is waiting for.
         watermark: event time up to which windows have closed, without a zone; empty at first, ``end`` once drained.
-        watermark_lag_s: how far that was behind the clock, if event time is UTC.
-        late_rows: that came when their window had closed, since the state began.
-        state_bytes: of its state on the disk.
-        checkpoint: the last one.
-        busy: the share of time in which its busiest process worked, from 0 to 1.
-        bottleneck: the operator that takes the most time, if a process is busy for more than 80 % of it.
-        restarts: by the service, since the last manual start.
+        watermark_lag_s: how far the watermark trailed the clock, assuming that event time is UTC.
+        late_rows: rows that arrived after their window had closed, since the state was created.
+        state_bytes: the size of its state on disk.
+        checkpoint: the latest checkpoint.
+        busy: the utilization of its busiest process, from 0 to 1.
+        bottleneck: the operator that takes the most time, if any process is more than 80 % busy.
+        restarts: automatic restarts since the last manual start.
         restart_at: when the service will restart it, if it is ``restarting``.
         last_error: what caused the last restart.
         counters: totals since the state began, such as ``rows_late``, ``rows_untimed`` and ``records_skipped``.
@@ -156,7 +157,7 @@ class Stream(Struct, kw_only=True):
 
 
 class StreamSample(Struct, frozen=True):
-    """About one second of a stream, which ends ``at`` this time."""
+    """A stream's rates and lag over about one second, ending at the time ``at``."""
 
     at: str
     rows_per_s: float
@@ -171,8 +172,9 @@ class OperatorLoad(Struct, frozen=True):
 
     Attributes:
         name: ``source``, ``operator``, ``exchange`` (with several workers), ``sink``, ``journal`` or ``snapshot``.
-        busy: in which it worked.
-        backpressure: in which it could not, because downstream operators worked, or its worker was blocked.
+        busy: the share of time in which it was working.
+        backpressure: the share of time in which it waited, because downstream operators were working or its worker was
+            blocked.
     """
 
     name: str
@@ -198,7 +200,7 @@ class StreamPartition(Struct, frozen=True):
     Attributes:
         offset: the bytes of a file that were read, or the offset of the next message.
         source: the name of the operator that reads it.
-        lag_messages: how many offsets lie behind ``offset``; null: it is a file, or the stream does not run.
+        lag_messages: the number of unread offsets. Null for a file, or if the stream is not running.
     """
 
     name: str
@@ -216,9 +218,9 @@ class StreamDetail(Stream, kw_only=True):
     """The full description of a stream.
 
     Attributes:
-        traceback: of the user's function that failed.
-        rows_in: read since it was started; as ``bytes_in`` and ``rows_out``.
-        series: the last two minutes, the oldest first.
+        traceback: the traceback of the user function that failed.
+        rows_in: rows read since it was started. ``bytes_in`` and ``rows_out`` cover the same period.
+        series: samples of the last two minutes, the oldest first.
         partitions: as of the last epoch; up to 100 of ``partition_count``, those that hold back the watermark first.
     """
 
@@ -237,7 +239,7 @@ class StreamDetail(Stream, kw_only=True):
 
 
 class StreamList(Struct):
-    """All streams: those that run, then the newest first. The service runs ``running_max`` of its own at a time."""
+    """All streams, running ones first, then newest first. The service runs at most ``running_max`` at a time."""
 
     streams: list[Stream]
     running_max: int

@@ -1,6 +1,6 @@
-"""Makes what the API says of a stream out of its record, its last status, and the service's folder for it.
+"""Builds the API's description of a stream from its record, its last status, and the service's directory for it.
 
-Nothing here asks a stream or opens its state, except for a test of its lock. All functions use the disk.
+Nothing here contacts a stream or opens its state, except to test its lock. All functions access the disk.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from mrcore.storage.job_history.stream_records import RUNNING, StreamRecord, lis
 from mrcore.telemetry.metrics import SERIES_MAX, Metric
 
 BUSY = 0.8
-"""A process that works for more than this share of the time limits its stream."""
+"""A process that is busy for more than this share of the time is its stream's bottleneck."""
 _COUNTED = {
     "rows_late": "Rows that came too late for their windows",
     "rows_untimed": "Rows without a readable time",
@@ -43,7 +43,7 @@ _COUNTED = {
     "gaps_skipped": "Ranges of messages that were gone before they were read",
 }
 _Time = Annotated[float, msgspec.Meta(ge=0, le=1e11)]
-_STATES: dict[str, StreamState] = {one: one for one in get_args(StreamState)}
+_STATES: dict[str, StreamState] = {state: state for state in get_args(StreamState)}
 
 
 class _Checkpoint(msgspec.Struct, frozen=True):
@@ -62,7 +62,7 @@ class _Sample(msgspec.Struct, frozen=True):
 
 
 class _Brief(msgspec.Struct, frozen=True):
-    """What a list needs of the status that a stream writes."""
+    """The fields of a stream's status file that the list of streams needs."""
 
     at: _Time
     pid: int
@@ -77,12 +77,14 @@ class _Brief(msgspec.Struct, frozen=True):
     rows_out_per_s: float
     operators: list[OperatorLoad]
     processes: list[ProcessLoad]
-    graph: list[StreamOperator] = []  # a stream of 0.10.0 or earlier tells none
+    graph: list[StreamOperator] = []  # not reported by 0.10.0 and earlier
     lag_messages: int | None = None
     outages: list[str] = []
 
 
 class _Whole(_Brief, frozen=True, kw_only=True):
+    """A stream's full status file, for the detail view."""
+
     rows: int
     rows_in: int
     bytes_in: int
@@ -92,16 +94,16 @@ class _Whole(_Brief, frozen=True, kw_only=True):
 
 
 def mark_of(record: StreamRecord | None) -> str:
-    """Returns what tells one run of a stream from another."""
+    """Returns a string that identifies one run of a stream by its PID and start time, or "" without a record."""
     return "" if record is None else f"{record.pid} {record.started}"
 
 
 def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
-    """Returns a stream; None if there is none. Without ``is_whole``, it has only what a list needs."""
+    """Returns a stream, or None if it is unknown. Without ``is_whole``, only the summary fields are filled."""
     if not ID.fullmatch(identity):
         return None
     folder = StreamFolder(identity)
-    while True:  # the files of one run belong together, so no start and no end may lie between them
+    while True:  # retry if a run started or ended between the reads, so that all files describe one run
         is_wanted = folder.is_wanted
         is_alive = folder.is_alive
         order = folder.order()
@@ -119,61 +121,81 @@ def find_stream(identity: str, *, is_whole: bool = True) -> StreamDetail | None:
 
 
 def all_streams() -> list[Stream]:
-    """Returns all streams: those that run, then the newest first."""
-    identities = dict.fromkeys([*served_ids(), *[stream_id(os.fsencode(state_of(one))) for one in list_records()]])
-    found = [brief(stream) for one in identities if (stream := find_stream(one, is_whole=False)) is not None]
-    return sorted(found, key=lambda one: (one.state in ALIVE, one.started or "", one.id), reverse=True)
+    """Returns all streams, running ones first, then newest first."""
+    identities = dict.fromkeys(
+        [*served_ids(), *[stream_id(os.fsencode(state_of(record))) for record in list_records()]]
+    )
+    summaries = [
+        brief(stream) for identity in identities if (stream := find_stream(identity, is_whole=False)) is not None
+    ]
+    return sorted(
+        summaries, key=lambda summary: (summary.state in ALIVE, summary.started or "", summary.id), reverse=True
+    )
 
 
 def brief(stream: StreamDetail) -> Stream:
-    """Returns a stream as a list has it."""
+    """Reduces a stream's full description to its summary."""
     return Stream(**{name: getattr(stream, name) for name in Stream.__struct_fields__})
 
 
 def bundles_of_streams() -> set[str]:
-    """Returns the bundles of all streams that run, or can go on."""
-    streams = [find_stream(one, is_whole=False) for one in served_ids()]
-    return {one.submission.bundle or "" for one in streams if one and one.submission and one.state != "drained"}
+    """Returns the bundles of all streams that are running or can be resumed."""
+    streams = [find_stream(identity, is_whole=False) for identity in served_ids()]
+    return {
+        stream.submission.bundle or ""
+        for stream in streams
+        if stream and stream.submission and stream.state != "drained"
+    }
 
 
 def metrics_of(streams: list[Stream]) -> list[Metric]:
-    """Returns gauges of all streams together, and the metrics of each one."""
-    counts = collections.Counter([one.state for one in streams])
+    """Returns aggregate gauges over all streams, and metrics per stream, operator and partition."""
+    counts = collections.Counter([stream.state for stream in streams])
     states = Metric("mrcore_streams", "Streams.", "state")
     for state in _STATES.values():
         states.set(counts[state], state)
-    live = [one for one in streams if one.state in ALIVE]
-    behind = max([one.watermark_lag_s or 0.0 for one in live], default=0.0)
+    live = [stream for stream in streams if stream.state in ALIVE]
+    watermark_lag_s = max([stream.watermark_lag_s or 0.0 for stream in live], default=0.0)
     gauges = (
-        ("lag_bytes", "Input that running streams have not read yet.", sum([one.lag_bytes or 0 for one in live])),
-        ("lag_messages", "Messages that running streams have not read.", sum([one.lag_messages or 0 for one in live])),
-        ("watermark_lag_seconds", "How far the oldest watermark of a running stream is behind the clock.", behind),
-        ("late_rows", "Late rows of running streams, over all runs.", sum([one.late_rows for one in live])),
-        ("state_bytes", "Size of running streams' state on disk.", sum([one.state_bytes for one in live])),
-        ("busy_ratio", "Utilization of the busiest process.", max([0.0, *[one.busy for one in live]])),
+        ("lag_bytes", "Input that running streams have not read yet.", sum([stream.lag_bytes or 0 for stream in live])),
+        (
+            "lag_messages",
+            "Messages that running streams have not read.",
+            sum([stream.lag_messages or 0 for stream in live]),
+        ),
+        (
+            "watermark_lag_seconds",
+            "How far the oldest watermark of a running stream is behind the clock.",
+            watermark_lag_s,
+        ),
+        ("late_rows", "Late rows of running streams, over all runs.", sum([stream.late_rows for stream in live])),
+        ("state_bytes", "Size of running streams' state on disk.", sum([stream.state_bytes for stream in live])),
+        ("busy_ratio", "Utilization of the busiest process.", max([0.0, *[stream.busy for stream in live]])),
     )
-    together = [Metric(f"mrcore_stream_{name}", about).set(value) for name, about, value in gauges]
-    of_each = _metrics_of_each(streams[:SERIES_MAX])
-    return [states, *together, *of_each, *_metrics_of_operators(live), *_metrics_of_partitions(live)]
+    totals = [Metric(f"mrcore_stream_{name}", description).set(value) for name, description, value in gauges]
+    per_stream = _metrics_of_each(streams[:SERIES_MAX])
+    return [states, *totals, *per_stream, *_metrics_of_operators(live), *_metrics_of_partitions(live)]
 
 
 def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
-    def metric(name: str, about: str) -> Metric:
-        return Metric(f"mrcore_stream_{name}", about, "stream", "name")
+    def metric(name: str, description: str) -> Metric:
+        return Metric(f"mrcore_stream_{name}", description, "stream", "name")
 
     up = metric("up", "1 if the stream runs.")
     restarts = metric("restarts_total", "Restarts by the service since the last manual start.")
     unread = metric("unread_messages", "Offsets of all its partitions that the stream has not read yet.")
     outages = metric("outages", "Servers for which the stream waits.")
-    counters = {name: metric(f"{name}_total", f"{about}, over all runs.") for name, about in _COUNTED.items()}
-    for one in streams:
-        up.set(int(one.state == RUNNING), one.id, one.name)
-        restarts.set(one.restarts, one.id, one.name)
-        outages.set(len(one.outages), one.id, one.name)
-        if one.lag_messages is not None:
-            unread.set(one.lag_messages, one.id, one.name)
-        for name, counter in counters.items() if one.updated else ():  # a zero would look like a reset
-            counter.set(one.counters.get(name, 0), one.id, one.name)
+    counters = {
+        name: metric(f"{name}_total", f"{description}, over all runs.") for name, description in _COUNTED.items()
+    }
+    for stream in streams:
+        up.set(int(stream.state == RUNNING), stream.id, stream.name)
+        restarts.set(stream.restarts, stream.id, stream.name)
+        outages.set(len(stream.outages), stream.id, stream.name)
+        if stream.lag_messages is not None:
+            unread.set(stream.lag_messages, stream.id, stream.name)
+        for name, counter in counters.items() if stream.updated else ():  # a zero would look like a reset
+            counter.set(stream.counters.get(name, 0), stream.id, stream.name)
     return [up, restarts, unread, outages, *counters.values()]
 
 
@@ -181,18 +203,23 @@ def _metrics_of_partitions(streams: list[Stream]) -> list[Metric]:
     labels = ("stream", "name", "source", "partition")
     offsets = Metric("mrcore_stream_partition_offset", "The offset of the next message that is read.", *labels)
     lags = Metric("mrcore_stream_partition_lag_messages", "Offsets of the partition that were not read yet.", *labels)
-    details = filter(None, [find_stream(one.id) for one in streams if one.lag_messages is not None])
-    partitions = [(stream, one) for stream in details for one in stream.partitions if one.lag_messages is not None]
-    for stream, one in partitions[:SERIES_MAX]:
-        offsets.set(one.offset, stream.id, stream.name, one.source, one.name)
-        lags.set(one.lag_messages or 0, stream.id, stream.name, one.source, one.name)
+    details = filter(None, [find_stream(summary.id) for summary in streams if summary.lag_messages is not None])
+    partitions = [
+        (stream, partition)
+        for stream in details
+        for partition in stream.partitions
+        if partition.lag_messages is not None
+    ]
+    for stream, partition in partitions[:SERIES_MAX]:
+        offsets.set(partition.offset, stream.id, stream.name, partition.source, partition.name)
+        lags.set(partition.lag_messages or 0, stream.id, stream.name, partition.source, partition.name)
     return [offsets, lags]
 
 
 def _metrics_of_operators(streams: list[Stream]) -> list[Metric]:
     metrics = [
-        Metric(f"mrcore_stream_operator_{name}", about, "stream", "name", "operator", "kind")
-        for name, about in (
+        Metric(f"mrcore_stream_operator_{name}", description, "stream", "name", "operator", "kind")
+        for name, description in (
             ("watermark_seconds", "The operator's watermark in seconds since 1970, if event time is UTC."),
             ("state_bytes", "Size of the operator's state."),
             ("rows_in_total", "Rows that the operator has taken since the stream was started."),
@@ -200,13 +227,13 @@ def _metrics_of_operators(streams: list[Stream]) -> list[Metric]:
             ("silent_seconds", "How long a source has been silent while it holds back other sources; else 0."),
         )
     ]
-    operators = [(stream, one) for stream in streams for one in stream.graph]
-    for stream, one in operators[:SERIES_MAX]:
-        silent_s = (one.silent_s or 0.0) if one.kind == "source" else None
-        values = _seconds_of(one.watermark), one.state_bytes, one.rows_in, one.rows_out, silent_s
+    operators = [(stream, operator) for stream in streams for operator in stream.graph]
+    for stream, operator in operators[:SERIES_MAX]:
+        silent_s = (operator.silent_s or 0.0) if operator.kind == "source" else None
+        values = _seconds_of(operator.watermark), operator.state_bytes, operator.rows_in, operator.rows_out, silent_s
         for metric, value in zip(metrics, values, strict=True):
             if value is not None:
-                metric.set(value, stream.id, stream.name, one.name, one.kind)
+                metric.set(value, stream.id, stream.name, operator.name, operator.kind)
     return metrics
 
 
@@ -219,22 +246,26 @@ def _stream_of(
     is_alive: bool,
     is_wanted: bool,
 ) -> StreamDetail | None:
+    """Derives a stream's state from its start instructions, record, exit file and lock.
+
+    Returns None if the stream has neither instructions nor a record.
+    """
     if order is None:
         return None if record is None else _of_record(folder.id, record)
-    new = order.submission
+    submission = order.submission
     pid = folder.pid
     owner = order.owner
     has_begun = record is not None and mark_of(record) != order.previous
-    if record is not None and has_begun and not is_alive and record.pid != pid:  # somebody has started it by hand since
+    if record is not None and has_begun and not is_alive and record.pid != pid:  # A user has since started it manually.
         stream = _of_record(folder.id, record)
-        owner = "" if stream.state in ALIVE else owner  # that run is not the submitter's to end
+        owner = "" if stream.state in ALIVE else owner  # the submitter may not stop that run
     else:
-        output = (new.output or "") if record is None else plain_text(record.output)
+        output = (submission.output or "") if record is None else plain_text(record.output)
         stream = StreamDetail(
             id=folder.id, state="crashed", name="", state_path=order.state, output=output, started=order.started
         )
         outcome = record.outcome if record is not None and has_begun else ""
-        if is_alive and pid is None:  # the other files may still be those of the last run
+        if is_alive and pid is None:  # the other files may still be from the previous run
             stream.state = "starting"
         elif is_alive:
             stream.state = "stopping" if outcome or end else "running" if has_begun else "starting"
@@ -252,15 +283,16 @@ def _stream_of(
             stream.state = "restarting"
         stream.restarts = order.restarts_total
         stream.last_error = order.last_error or None
-    stream.name = new.name or new.file or new.verb
+    stream.name = submission.name or submission.file or submission.verb
     stream.owner = owner
-    stream.submission = new
+    stream.submission = submission
     stream.command = ["mrcore", *order.words]
     stream.can_start = stream.state not in (*ALIVE, "drained")
     return stream
 
 
 def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
+    """Describes a stream that the service did not start, from its record alone."""
     state = record.outcome or record.status
     path = plain_text(state_of(record))
     return StreamDetail(
@@ -276,6 +308,7 @@ def _of_record(identity: str, record: StreamRecord) -> StreamDetail:
 
 
 def _add_status(stream: StreamDetail, status: _Brief) -> None:
+    """Copies the statistics of a status file into ``stream``. Rates and load are set only while it is running."""
     stream.updated = time_text(status.at)
     stream.epoch = status.epoch
     stream.counters = status.counters
@@ -284,7 +317,8 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
     stream.watermark = status.watermark
     stream.late_rows = status.counters.get("rows_late", 0)
     stream.graph = [
-        msgspec.structs.replace(one, rows_in_per_s=None, rows_out_per_s=None, silent_s=None) for one in status.graph
+        msgspec.structs.replace(operator, rows_in_per_s=None, rows_out_per_s=None, silent_s=None)
+        for operator in status.graph
     ]
     if (last := status.checkpoint) is not None:
         stream.checkpoint = Checkpoint(last.epoch, time_text(last.at), round(last.seconds, 4))
@@ -294,9 +328,13 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
         stream.rows_out = status.rows
         stream.partitions = status.partitions
         stream.partition_count = status.partition_count
-        if stream.state not in ALIVE:  # a topic grows meanwhile
-            stream.partitions = [msgspec.structs.replace(one, lag_messages=None) for one in status.partitions]
-        stream.series = [StreamSample(time_text(one.at), *msgspec.structs.astuple(one)[1:]) for one in status.series]
+        if stream.state not in ALIVE:  # the lag is stale, since the topic keeps growing
+            stream.partitions = [
+                msgspec.structs.replace(partition, lag_messages=None) for partition in status.partitions
+            ]
+        stream.series = [
+            StreamSample(time_text(sample.at), *msgspec.structs.astuple(sample)[1:]) for sample in status.series
+        ]
     if stream.state in ALIVE and stream.state != "starting":
         stream.rows_per_s = status.rows_per_s
         stream.bytes_per_s = status.bytes_per_s
@@ -307,10 +345,10 @@ def _add_status(stream: StreamDetail, status: _Brief) -> None:
         stream.graph = status.graph
         stream.lag_messages = status.lag_messages
         stream.outages = status.outages
-        waits = [one.shares.get("idle", 0.0) + one.shares.get("blocked", 0.0) for one in status.processes]
+        waits = [process.shares.get("idle", 0.0) + process.shares.get("blocked", 0.0) for process in status.processes]
         stream.busy = round(max(0.0, 1 - min(waits, default=1.0)), 4)
         if stream.busy > BUSY and status.operators:
-            stream.bottleneck = max(status.operators, key=lambda one: one.busy).name
+            stream.bottleneck = max(status.operators, key=lambda operator: operator.busy).name
 
 
 def _behind(status: _Brief) -> float | None:
@@ -321,5 +359,5 @@ def _behind(status: _Brief) -> float | None:
 def _seconds_of(watermark: str) -> float | None:
     try:
         return datetime.datetime.fromisoformat(watermark).replace(tzinfo=datetime.UTC).timestamp()
-    except ValueError:  # there is none yet, or no more
+    except ValueError:  # no watermark yet, or the stream is drained
         return None

@@ -1,7 +1,8 @@
 """Restarts the streams of the service that have crashed or failed, with exponential back-off.
 
-A stream is to run while its folder has the marker ``wanted``. Each start creates it, and a request to stop, drain or
-kill removes it first. So a later service knows what to restart, whenever this one dies.
+A stream should be running while its directory has the marker file ``wanted``. Each start creates the marker, and a
+request to stop, drain or kill removes it first. So after a crash at any point, the service knows which streams to
+restart.
 
 A stream that a signal stopped while the service was down, as at a reboot, is restarted too. One that cannot start when
 a user starts it stays ``failed``, and one that has since been run by hand is left alone. While a stream waits for its
@@ -39,7 +40,7 @@ DELAY_S = 1.0
 DELAY_S_MAX = 300.0
 HEALTHY_S = 60.0
 PROGRESS_S = 10.0
-"""A run of the first length resets the count. So does one of the second that wrote a snapshot and then was killed."""
+"""The restart count is reset by a run of ``HEALTHY_S``, or of ``PROGRESS_S`` if it checkpointed and was killed."""
 _LAST_REQUESTS = """
 SELECT subject, what, max(number) FROM audit
 WHERE what IN ('started stream', 'stopped stream', 'drained stream', 'killed stream') GROUP BY subject
@@ -48,7 +49,7 @@ WHERE what IN ('started stream', 'stopped stream', 'drained stream', 'killed str
 
 @dataclasses.dataclass(slots=True)
 class _Pending:
-    """The end of a run. ``restarts`` in a row came before it, and the next one is due at ``due_s``, monotonic."""
+    """A scheduled restart. ``restarts`` counts the consecutive earlier ones; ``due_s`` is monotonic time."""
 
     order: StreamOrder
     end: StreamEnd
@@ -57,12 +58,12 @@ class _Pending:
 
 
 def delay_s(restarts: int) -> float:
-    """Returns the back-off after so many restarts in a row."""
+    """Returns the backoff in seconds after the given number of consecutive restarts."""
     return min(DELAY_S_MAX, DELAY_S * 2.0 ** min(restarts, 30))
 
 
 def was_healthy(stream: StreamDetail, end: StreamEnd) -> bool:
-    """Whether a run that has ended lasted long enough to reset the count, judging by its last status."""
+    """Returns whether a finished run lasted long enough, by its last status, to reset the restart count."""
     if stream.started is None or stream.updated is None:
         return False
     lasted = datetime.datetime.fromisoformat(stream.updated) - datetime.datetime.fromisoformat(stream.started)
@@ -71,12 +72,12 @@ def was_healthy(stream: StreamDetail, end: StreamEnd) -> bool:
 
 
 class StreamRestarts:
-    """See the module. All calls are made on the event loop.
+    """Watches the service's streams and restarts those that crash or fail. Must be used on the event loop.
 
     Args:
-        changing: is held by whoever starts or ends a stream.
-        restart: starts a stream again, given its folder and its last order with the new counts.
-        default_max: restarts in a row, for streams that were started by a release without restarts.
+        changing: the lock held while a stream is being started or stopped.
+        restart: restarts a stream, given its directory and its last start instructions with updated counts.
+        default_max: the limit on consecutive restarts for streams started by a release that had no restarts.
     """
 
     def __init__(
@@ -94,10 +95,10 @@ class StreamRestarts:
         self._note = note
         self._watched: dict[str, int] = {}  # by ID: the exit status of its last run, or 0
         self._pending: dict[str, _Pending] = {}
-        self._found_dead: set[str] = set()  # when the service began
+        self._found_dead: set[str] = set()  # streams that were down when the service started
 
     def watch(self, identity: str) -> Callable[[int], None]:
-        """Notes that a stream starts. Returns the callback for the exit status of its process."""
+        """Starts watching a new run of a stream. Returns the callback for the exit status of its process."""
         self._watched[identity] = 0
         self._pending.pop(identity, None)
         self._found_dead.discard(identity)
@@ -109,20 +110,24 @@ class StreamRestarts:
         return ended
 
     def describe(self, stream: Stream) -> None:
-        """Adds to a stream when and why it will be restarted, if that is decided."""
+        """Sets ``restart_at`` and ``error`` on a stream if a restart is scheduled for it."""
         if (pending := self._pending.get(stream.id)) is not None:
             stream.restart_at = time_text(time.time() + max(0.0, pending.due_s - time.monotonic()))
             stream.error = pending.end.error
 
     async def recover(self) -> None:
-        """Finds the streams that an earlier service has left."""
+        """Resumes watching the streams that should be running, after a restart of the service."""
         folders = [StreamFolder(identity) for identity in served_ids()]
-        old = [(one, order) for one in folders if (order := one.order()) is not None and order.max_restarts is None]
-        if old:  # of 0.9.0, where only the audit log tells a crash from a kill on request
-            last = await self._database.read(lambda db: {row[0]: row[1] for row in db.execute(_LAST_REQUESTS)})
-            for folder, order in old:
-                is_wanted = last.get(folder.id) == "started stream" and folder.end() is None
-                with contextlib.suppress(OSError):  # the next service tries again
+        legacy = [
+            (folder, order)
+            for folder in folders
+            if (order := folder.order()) is not None and order.max_restarts is None
+        ]
+        if legacy:  # started by 0.9.0, where only the audit log distinguishes a crash from a requested kill
+            last_requests = await self._database.read(lambda db: {row[0]: row[1] for row in db.execute(_LAST_REQUESTS)})
+            for folder, order in legacy:
+                is_wanted = last_requests.get(folder.id) == "started stream" and folder.end() is None
+                with contextlib.suppress(OSError):  # retried when the service next starts
                     folder.write_order(replace(order, max_restarts=self._default_max if is_wanted else 0))
         for folder in folders:
             if folder.is_wanted:
@@ -131,7 +136,7 @@ class StreamRestarts:
                     self._found_dead.add(folder.id)
 
     async def run(self) -> None:
-        """Works until it is cancelled."""
+        """Polls the watched streams and handles their exits, until cancelled."""
         while True:
             for identity in list(self._watched):
                 with contextlib.suppress(OSError):  # the next round tries again
@@ -141,7 +146,8 @@ class StreamRestarts:
             await asyncio.sleep(LOOK_S)
 
     async def _handle_end(self, folder: StreamFolder) -> None:
-        if folder.is_alive:  # somebody has started it meanwhile
+        """Handles a stream whose process has exited: stops watching it, schedules a restart, or runs a due restart."""
+        if folder.is_alive:  # a user started it in the meantime
             return
         stream = await asyncio.to_thread(find_stream, folder.id, is_whole=False)
         order = folder.order()
@@ -158,6 +164,7 @@ class StreamRestarts:
             await self._try(folder, pending)
 
     async def _schedule(self, folder: StreamFolder, pending: _Pending) -> None:
+        """Schedules a restart with backoff, or gives up if the restart limit is reached."""
         end = pending.end
         count = pending.restarts
         if count < (pending.order.max_restarts or 0):
@@ -173,9 +180,11 @@ class StreamRestarts:
         self._forget(folder)
 
     async def _try(self, folder: StreamFolder, pending: _Pending) -> None:
+        """Restarts a stream whose backoff has elapsed, and schedules another try if that fails."""
         order = pending.order
         end = pending.end
-        if end.is_signalled and folder.id not in self._found_dead:  # a shutdown would have ended the service by now
+        # The service is still up, so the signal was a deliberate stop and not a machine shutdown.
+        if end.is_signalled and folder.id not in self._found_dead:
             self._forget(folder)
             return
         pending.restarts += 1
@@ -195,7 +204,7 @@ class StreamRestarts:
 
 
 def _cause(status: int, stream: StreamDetail | None) -> str:
-    """Says why a process has ended without a word."""
+    """Returns the error message for a process that exited without recording why."""
     if status < 0:
         hint = ", perhaps for lack of memory" if -status == signal.SIGKILL else ""
         return f"its process was killed by signal {-status}{hint}: see its log"
@@ -205,7 +214,7 @@ def _cause(status: int, stream: StreamDetail | None) -> str:
 
 
 def _give_up(folder: StreamFolder, end: StreamEnd) -> None:
-    """Notes the reason for the API, and in the record for ``mrcore stream show``."""
+    """Records why a stream is no longer restarted, both for the API and for ``mrcore stream show``."""
     if (record := record_by_id(folder.id)) is not None:
         end_record(record, end.outcome, end.error)
     folder.write_end(end)

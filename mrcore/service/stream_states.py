@@ -1,4 +1,4 @@
-"""Finds the record of a stream by its ID. That of a state in a store is filed under the folder that caches it."""
+"""Finds a stream's record by its ID. For state in an object store, the record is keyed by the local cache path."""
 
 from __future__ import annotations
 
@@ -10,19 +10,20 @@ from mrcore.storage.job_history.stream_records import RUNNING, StreamRecord, lis
 
 
 def state_of(record: StreamRecord) -> str:
-    """Returns the path or the URL of a stream's state. Its ID is a hash of that."""
+    """Returns the path or URL of a stream's state, from which the stream's ID is hashed."""
     return url_of_cache(os.fsencode(record.state)) or record.state
 
 
 def record_of(identity: str, state: str = "") -> StreamRecord | None:
-    """Returns the record of a stream; None if it has none, as after the end of one whose state is in a store.
+    """Returns a stream's record, or None. An ended stream with its state in an object store has no record.
 
     Args:
-        state: its path or URL, if that is known. Without a path, all records may be read.
+        state: the path or URL of its state, if known. Unless it is a path, all records may be scanned.
     """
     if (record := record_by_id(identity)) is not None:
         return record if state_of(record) == record.state else None
     if state and not is_url(state):
         return None
-    found = [one for one in list_records() if stream_id(os.fsencode(state_of(one))) == identity]
-    return max(reversed(found), key=lambda one: one.status == RUNNING, default=None)  # a killed holder leaves its own
+    matches = [candidate for candidate in list_records() if stream_id(os.fsencode(state_of(candidate))) == identity]
+    # Prefer the running one: a killed lease holder leaves a stale record.
+    return max(reversed(matches), key=lambda candidate: candidate.status == RUNNING, default=None)

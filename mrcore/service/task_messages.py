@@ -1,7 +1,7 @@
-"""What the API gives about the tasks of one job; see :mod:`mrcore.service.messages`.
+"""API response types for the tasks of a job; see :mod:`mrcore.service.messages`.
 
-Times are seconds since the job began. Each answer says with ``read`` how much of the job's events it knows, from 0 to
-1: the first look at a job of a million tasks takes some seconds, and nobody has to wait for that.
+Times are seconds since the job began. The ``read`` field of each response is the fraction of the job's events loaded so
+far. Loading a million tasks takes some seconds, so early responses are partial instead of slow.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ class Attempt(Struct):
 
     Attributes:
         memory: its peak memory in bytes.
-        why_slow: what makes it slower than most of its stage; empty: it is not.
-        operators: those of its stage.
+        why_slow: why it is slower than most attempts of its stage, or empty if it is not.
+        operators: the operators of its stage.
     """
 
     attempt: str
@@ -87,10 +87,10 @@ class Stage(Struct):
 
     Attributes:
         id: the prefix of its task IDs.
-        outcomes: how many attempts have each.
-        median_s: of committed attempts; of a sample, if there are more than 65,536.
+        outcomes: the number of attempts with each outcome.
+        median_s: the median duration of committed attempts, sampled if there are more than 65,536.
         partitions: the bytes that each task read; with more than 256 tasks, the maximum of each of 256 buckets.
-        skew: the most bytes that a task read, as a multiple of the median; 0: that is not known.
+        skew: the most bytes that a task read, as a multiple of the median, or 0 if unknown.
         operators: what its tasks do, such as ``read_csv, filter, group_by``; empty for a job of mrcore 0.9.0.
         plan_stage: its index in the job's ``plan``.
     """
@@ -111,7 +111,7 @@ class Stage(Struct):
 
 
 class Stages(Struct):
-    """The stages that have begun, in this order: the last 200 of ``total``."""
+    """The last 200 of the ``total`` stages that have started, in start order."""
 
     stages: list[Stage]
     total: int
@@ -119,7 +119,7 @@ class Stages(Struct):
 
 
 class Worker(Struct):
-    """A worker of a job. ``ended`` says how its last process has ended."""
+    """A worker of a job. ``ended`` describes how its last process ended."""
 
     name: str
     pid: int = 0
@@ -132,7 +132,7 @@ class Worker(Struct):
 
 
 class Workers(Struct):
-    """The workers of a job, and the bytes of the log of its driver."""
+    """The workers of a job, and the size of its driver's log."""
 
     workers: list[Worker]
     driver_log_bytes: int
@@ -157,7 +157,7 @@ class Errors(Struct):
 
 
 class Sample(Struct):
-    """The time from ``from_s`` to ``to_s``: how many cores were busy on average, and the peak of the memory."""
+    """The average number of busy cores, and the peak memory, from ``from_s`` to ``to_s``."""
 
     from_s: float
     to_s: float
@@ -172,7 +172,7 @@ class Usage(Struct):
         samples: at most 500, without gaps.
         cpu_s: user and system time.
         memory_peak: resident bytes, without mapped files.
-        memory_limit: the job's budget for its tasks; 0: not known.
+        memory_limit: the job's memory budget for its tasks, or 0 if unknown.
     """
 
     samples: list[Sample]
@@ -183,7 +183,7 @@ class Usage(Struct):
 
 
 class Window(Struct, frozen=True, forbid_unknown_fields=True):
-    """A part of the time line; by default, all of it. ``columns`` is how finely a crowded one is counted."""
+    """A time range of the timeline; by default, all of it. ``columns`` is the resolution of a crowded range."""
 
     from_s: Seconds = 0.0
     to_s: Seconds | None = None
@@ -207,12 +207,12 @@ class Timeline(Struct):
     """The attempts in a window of time. The response size is bounded.
 
     Attributes:
-        end_s: of the job, or now.
-        lanes: the workers; of more than 64, several share a lane.
-        total: attempts in the window.
-        bars: all of them, if there are at most 2,000; else the first 500 that failed or were lost.
-        cells: only in that case: for each lane and column, how many attempts touch it.
-        phases: with these, for each column, the phase of the last attempt that began until its end.
+        end_s: the end of the job, or the current time.
+        lanes: the workers. With more than 64, several share a lane.
+        total: the number of attempts in the window.
+        bars: all attempts if there are at most 2,000, otherwise the first 500 that failed or were lost.
+        cells: the number of attempts that overlap each lane and column. Empty unless there are more than 2,000.
+        phases: for each column of ``cells``, the phase of the last attempt that started by the column's end.
     """
 
     from_s: float

@@ -1,7 +1,7 @@
-"""Keeps the index of jobs equal to the records, and removes what is too old.
+"""Keeps the job index in sync with the history records, and removes expired data.
 
-Records come and go without the service, too: a user runs ``mrcore`` on its machine, or removes a folder. If the
-database is new, all records are such.
+Records also appear and disappear without the service: a user may run ``mrcore`` on its machine, or remove a directory.
+With a new database, all records are missing from the index.
 """
 
 from __future__ import annotations
@@ -46,10 +46,10 @@ AUDIT_MAX = 1_000_000
 
 
 class Upkeep:
-    """See the module. All calls are made on the event loop.
+    """The background task that syncs the job index and removes expired data. Must be used on the event loop.
 
     Attributes:
-        is_indexed: whether lists have all jobs that had a record when the service began.
+        is_indexed: whether the index has all jobs that had a record when the service started.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class Upkeep:
         self._trouble = ""
 
     async def run(self) -> None:
-        """Works until it is cancelled."""
+        """Syncs the index and periodically removes expired data, until cancelled."""
         sweep_at = 0.0
         while True:
             try:
@@ -91,29 +91,34 @@ class Upkeep:
             await asyncio.sleep(LOOK_S)
 
     async def _look_at_local_jobs(self) -> None:
+        """Syncs the index with the jobs started outside the service, if their directory has changed."""
         changed_ns = 0
         with contextlib.suppress(FileNotFoundError):
             changed_ns = os.stat(jobs_folder()).st_mtime_ns
         if changed_ns != self._seen_ns:
-            is_settled = time.time_ns() - changed_ns > 1e9  # another change may get the same time
+            is_settled = time.time_ns() - changed_ns > 1e9  # until then, another change may get the same mtime
             await self._compare(lambda: record_ids(jobs_folder()), "owner = ''")
             self._seen_ns = changed_ns if is_settled else -1
 
     async def _compare(self, list_records: Callable[[], list[str]], where: str) -> None:
-        """Adds the rows that records lack, and removes those without a record."""
+        """Adds index rows for new records, and removes the rows of finished jobs whose record is gone."""
 
         def differences(db: sqlite3.Connection) -> tuple[list[str], list[str]]:
-            there = dict.fromkeys(list_records())
+            unindexed = dict.fromkeys(list_records())
             rows = db.execute(f"SELECT id, state FROM jobs INDEXED BY jobs_to_search WHERE {where}")
-            gone = [one for one, state in rows if there.pop(one, 0) == 0 and state not in ("queued", RUNNING)]
-            return list(there), gone
+            gone = [
+                job_id for job_id, state in rows if unindexed.pop(job_id, 0) == 0 and state not in ("queued", RUNNING)
+            ]
+            return list(unindexed), gone
 
         new, gone = await self._database.read(differences)
-        await self._forget([one for one in gone if job_by_id(one) is None])
+        await self._forget([job_id for job_id in gone if job_by_id(job_id) is None])
         while new:  # the newest first
-            some = new[-BATCH:]
+            batch = new[-BATCH:]
             new = new[:-BATCH]
-            jobs = await asyncio.to_thread(_read_jobs, [one for one in some if not self._watch.is_followed(one)])
+            jobs = await asyncio.to_thread(
+                _read_jobs, [job_id for job_id in batch if not self._watch.is_followed(job_id)]
+            )
             ended = [job for job in jobs if job.state != RUNNING]
             await self._database.write(lambda db, ended=ended: _put_new(db, ended))  # type: ignore[misc]
             for job in jobs:
@@ -123,17 +128,17 @@ class Upkeep:
                     self._changes.tell(job.id, "job", job)
 
     async def _forget(self, identities: list[str]) -> None:
-        rows = [(one,) for one in identities]
+        rows = [(job_id,) for job_id in identities]
         if rows:
             await self._database.write(lambda db: db.executemany("DELETE FROM jobs WHERE id = ?", rows))
         for identity in identities:
             self._changes.tell(identity, "deleted", {"id": identity})
 
     async def _sweep(self) -> None:
-        """Removes old jobs, keys, sessions, lines of the audit log, bundles, and owners of outputs that are gone."""
+        """Removes expired jobs, idempotency keys, sessions, audit entries, bundles and stale output owners."""
         old = await self._database.read(self._old_jobs)
-        for at in range(0, len(old), BATCH):
-            await self._forget(await asyncio.to_thread(_remove_records, old[at : at + BATCH]))
+        for start in range(0, len(old), BATCH):
+            await self._forget(await asyncio.to_thread(_remove_records, old[start : start + BATCH]))
 
         def forget(db: sqlite3.Connection) -> None:
             db.execute("DELETE FROM keys WHERE created < ?", (time_text(time.time() - KEYS_S),))
@@ -152,6 +157,7 @@ class Upkeep:
         await asyncio.to_thread(service_owners().prune)
 
     def _old_jobs(self, db: sqlite3.Connection) -> list[str]:
+        """Returns the IDs of finished service jobs that exceed the history's count or age limit."""
         since = time_text(max(0.0, time.time() - self._settings.keep_s))
         keep = self._settings.keep_jobs
         ended = "SELECT id, ended FROM jobs INDEXED BY jobs_to_search WHERE owner != '' AND ended NOT NULL"
@@ -170,12 +176,13 @@ def _put_new(db: sqlite3.Connection, jobs: list[Job]) -> None:
 
 
 def _remove_records(identities: list[str]) -> list[str]:
-    return [one for one in identities if remove_record(served_folder(), one) or job_by_id(one) is None]
+    """Removes job records, and returns the IDs whose records are now gone."""
+    return [job_id for job_id in identities if remove_record(served_folder(), job_id) or job_by_id(job_id) is None]
 
 
 def _needed_bundles(db: sqlite3.Connection) -> set[str]:
-    """Returns those of jobs that wait or run, and of streams that can go on."""
+    """Returns the bundles of queued and running jobs, and of streams that are running or can be resumed."""
     orders = [msgspec.json.decode(data, type=JobOrder) for (data,) in db.execute("SELECT job_order FROM queue")]
-    records = [job_by_id(one) for (one,) in db.execute("SELECT id FROM jobs WHERE state = 'running'")]
+    records = [job_by_id(job_id) for (job_id,) in db.execute("SELECT id FROM jobs WHERE state = 'running'")]
     orders += [order for record in records if record is not None and (order := order_of(record)) is not None]
     return {order.submission.bundle or "" for order in orders} | bundles_of_streams()

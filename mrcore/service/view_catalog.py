@@ -1,6 +1,6 @@
-"""The views that ``--views`` names, open and by name. Views may come and go while the service runs.
+"""Opens and caches the views under ``--views`` by name. Views may be added or removed while the service runs.
 
-The service reads them as any program does (:mod:`mrcore.views`): it maps files, and asks no stream.
+The service reads them like any other program (:mod:`mrcore.views`): it maps their files, and contacts no stream.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 THREADS = 2
-"""How many questions may read many keys at a time. More would take the interpreter from those for one key."""
+"""The limit on concurrent multi-key queries. More would starve single-key lookups of the GIL."""
 
 
 class ViewCatalog:
     """The open views, by name.
 
     Args:
-        places: each is the folder of a view, or has such folders.
+        places: view directories, or directories that contain them.
     """
 
     def __init__(self, places: Sequence[str]) -> None:
@@ -40,33 +40,33 @@ class ViewCatalog:
         self._threads = asyncio.Semaphore(THREADS)
 
     async def beside(self, work: Callable[[], T]) -> T:
-        """Does what may take long on another thread."""
+        """Runs a slow query on a thread, at most ``THREADS`` at a time, and returns its result."""
         async with self._threads:
             return await asyncio.to_thread(work)
 
     async def names(self) -> list[str]:
-        """Looks for views anew, and returns their names in order."""
+        """Rescans the directories for views, and returns their sorted names."""
         folders = await asyncio.to_thread(folders_by_name, self._places)
         self._folders = folders
         self._open = {name: view for name, view in self._open.items() if folders.get(name) == [view.folder]}
         return sorted(folders)
 
     async def now(self, name: str) -> Moment:
-        """Returns a view as it is now.
+        """Returns the current snapshot of a view, rescanning the directories if it is not open.
 
         Raises:
             Refusal: no view has this name, or several have.
-            MrcoreError: it is damaged.
+            MrcoreError: the view is corrupt.
         """
         if (view := self._open.get(name)) is not None:
-            with contextlib.suppress(InputError):  # somebody has removed it
+            with contextlib.suppress(InputError):  # it has been removed
                 if (moment := view.now()).version.current.name == name:
                     return moment
         await self.names()
         return self.found(name)
 
     def found(self, name: str) -> Moment:
-        """Returns the same of a view that :meth:`names` has just found."""
+        """Returns the current snapshot of a view from the last :meth:`names` scan, without rescanning."""
         folders = self._folders.get(name, [])
         if not folders:
             remedy = "list the views" if self._places else "start the service with --views DIR"
