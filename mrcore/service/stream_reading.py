@@ -268,7 +268,10 @@ def _stream_of(
         if is_alive and pid is None:  # the other files may still be from the previous run
             stream.state = "starting"
         elif is_alive:
-            stream.state = "stopping" if outcome or end else "running" if has_begun else "starting"
+            if outcome or end:
+                stream.state = "stopping"
+            else:
+                stream.state = "running" if has_begun else "starting"
             stream.pid = pid
         elif end is not None:
             stream.state = _STATES.get(end.outcome, "failed")
