@@ -1,7 +1,7 @@
-"""Which replica leads, and what happens when it does not do its work.
+"""PBFT view changes: replacing a primary that makes no progress.
 
-The primary of view v is replica v mod n. A replica that has waited too long for the first request of its queue leaves
-the view: it votes there no more, and says what it has voted for. With 2f + 1 such words the next primary begins.
+The primary of view v is replica v mod n. When a replica's oldest pending request times out, the replica stops voting in
+the view and broadcasts its past votes in a VIEW_CHANGE. The next primary starts its view once it has 2f + 1 of these.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _FIRST = Decision(0, NULL, ())
 
 
 class ViewRecord(msgspec.Struct, frozen=True, array_like=True):
-    """What a replica must not forget of its view."""
+    """The view state that must survive a restart."""
 
     view: Number
     is_active: bool
@@ -43,12 +43,12 @@ class ViewRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Views:
-    """See the module. It belongs to one replica.
+    """Tracks one replica's view and runs its part of a view change.
 
     Attributes:
-        view: the last one that this replica has entered or wants.
-        is_active: whether it takes part in it.
-        decision: what the view begins with.
+        view: the latest view that this replica has entered or is changing to.
+        is_active: whether the replica has entered that view.
+        decision: the checkpoint and batches that the view starts with.
         due_ns: when to call :meth:`pass_time`.
     """
 
@@ -58,66 +58,71 @@ class Views:
         self.is_active = True
         self.decision = _FIRST
         self.due_ns = NEVER
-        self._failures = 0  # views that were left, but for one for each batch that has run since
-        self._first: Request | None = None  # of the queue
+        self._failures = 0  # the backoff exponent: +1 for each view left, -1 for each batch executed
+        self._first: Request | None = None  # the oldest pending request, for which the timer runs
         self._new_view: Message | None = None
-        self._changes: dict[int, tuple[Message, ViewChange]] = {}  # the last one of each replica
+        self._changes: dict[int, tuple[Message, ViewChange]] = {}  # each replica's latest VIEW_CHANGE
 
     @property
     def primary(self) -> int:
-        """Who leads the view."""
+        """The number of the current view's primary."""
         return self.view % self._replica.config.size
 
     def load(self, record: ViewRecord) -> None:
-        """Goes on as before a restart."""
+        """Restores the view state after a restart."""
         self.view = record.view
         self.is_active = record.is_active
         if record.proof is not None and record.is_active:
-            new = read_body(record.proof.body, NewView)
-            assert new is not None
+            new_view = read_body(record.proof.body, NewView)
+            assert new_view is not None
             self._new_view = record.proof
-            self.decision = Decision(new.start, new.root, new.digests)
+            self.decision = Decision(new_view.start, new_view.root, new_view.digests)
         elif record.proof is not None:
             change = read_body(record.proof.body, ViewChange)
             assert change is not None
-            own = self._replica.outbox.make(Kind.VIEW_CHANGE, self.view, 0, change)  # the key may be a new one
-            self._changes[self._replica.me] = own, change
+            # Signed again, because the key may have changed.
+            own_message = self._replica.outbox.make(Kind.VIEW_CHANGE, self.view, 0, change)
+            self._changes[self._replica.me] = own_message, change
 
     def proofs(self) -> list[Message]:
-        """Returns what brings another replica to this view."""
-        own = self._changes.get(self._replica.me)
-        proof = self._new_view if self.is_active else own and own[0]
+        """Returns the NEW_VIEW or own VIEW_CHANGE, if any, that brings a lagging replica to this view."""
+        own_change = self._changes.get(self._replica.me)
+        proof = self._new_view if self.is_active else own_change and own_change[0]
         return [proof] if proof is not None and proof.view == self.view else []
 
     # ---- time ----------------------------------------------------------------------------------------
 
     def watch(self) -> None:
-        """Sets the timer anew when another request is the first of the queue, and only then.
+        """Restarts the view-change timer only when the oldest pending request changes.
 
-        Otherwise a primary that lies could leave out one client for ever.
+        If any progress restarted it, a faulty primary could starve one client forever.
         """
-        first = self._replica.execution.requests.first if self.is_active else None
-        if self.is_active and first is not self._first:
-            self._first = first
-            self.due_ns = NEVER if first is None else self._deadline_ns()
+        oldest = self._replica.execution.requests.first if self.is_active else None
+        if self.is_active and oldest is not self._first:
+            self._first = oldest
+            self.due_ns = NEVER if oldest is None else self._deadline_ns()
 
     def note_progress(self) -> None:
-        """Hears that a batch has run. Patience shrinks step by step, or a slow network would have ever new views."""
+        """Shortens the view-change timeout by one backoff step after a batch was executed.
+
+        A full reset would cause endless view changes on a slow network.
+        """
         if self.is_active and self._failures:
             self._failures -= 1
 
     def _deadline_ns(self) -> int:
+        """Returns when a view-change timer started now expires, with exponential backoff."""
         config = self._replica.config
         return self._replica.now_ns + min(config.timeout_ns << min(self._failures, 20), config.timeout_ns_max)
 
     def pass_time(self) -> None:
-        """Leaves the view: it has not done what it should in time."""
+        """Starts a change to the next view, because the timer of the current view has expired."""
         self.leave(self.view + 1)
 
     # ---- leaving -------------------------------------------------------------------------------------
 
     def leave(self, view: int) -> None:
-        """Wants a later view, and votes in no earlier one any more."""
+        """Broadcasts a VIEW_CHANGE for ``view``, and stops voting in earlier views."""
         replica = self._replica
         outbox = self._replica.outbox
         self.view = view
@@ -132,7 +137,7 @@ class Views:
         outbox.actions.append(ReportView(view, self.primary, False))
 
     def hear_change(self, message: Message) -> None:
-        """Takes a VIEW_CHANGE."""
+        """Records a VIEW_CHANGE, joins the change once f + 1 replicas request it, and tries to start the new view."""
         config = self._replica.config
         old = self._changes.get(message.sender)
         if old is not None and old[0].view >= message.view:
@@ -141,66 +146,71 @@ class Views:
         if change is None or not is_possible(change, message.view, config):
             return
         self._changes[message.sender] = message, change
-        later = sorted(one.view for one, _ in self._changes.values() if one.view > self.view)
-        if len(later) > config.faulty:  # one of them is honest, so this replica need not wait for its own timer
-            self.leave(later[0])
+        later_views = sorted(vote.view for vote, _ in self._changes.values() if vote.view > self.view)
+        if len(later_views) > config.faulty:  # one sender is honest, so do not wait for the local timer
+            self.leave(later_views[0])
             return
         if self.is_active:
             return
-        # Before a quorum has left, nobody can begin; a timer that runs alone would only drive this replica away.
-        wanted = sum(one.view >= self.view for one, _ in self._changes.values())
-        if wanted >= config.quorum and self.due_ns == NEVER:
+        # The view cannot start without a quorum. An earlier timer would only push this replica to later views alone.
+        vote_count = sum(vote.view >= self.view for vote, _ in self._changes.values())
+        if vote_count >= config.quorum and self.due_ns == NEVER:
             self.due_ns = self._deadline_ns()
         self._begin()
 
     # ---- beginning -----------------------------------------------------------------------------------
 
     def _begin(self) -> None:
-        """Begins the view if this replica is to lead it, and knows enough."""
+        """Broadcasts NEW_VIEW and enters the view, if this replica is its primary and has enough view changes."""
         replica = self._replica
         config = self._replica.config
-        found = [self._changes[sender] for sender in sorted(self._changes)]
-        found = [one for one in found if one[0].view == self.view]
-        if self.primary != replica.me or len(found) < config.quorum:
+        changes = [self._changes[sender] for sender in sorted(self._changes)]
+        changes = [entry for entry in changes if entry[0].view == self.view]
+        if self.primary != replica.me or len(changes) < config.quorum:
             return
-        decision = decide([change for _, change in found], config)
+        decision = decide([change for _, change in changes], config)
         if decision is not None:
-            new = NewView(tuple(message for message, _ in found), *decision)
-            message = replica.outbox.make(Kind.NEW_VIEW, self.view, 0, new)
+            new_view = NewView(tuple(message for message, _ in changes), *decision)
+            message = replica.outbox.make(Kind.NEW_VIEW, self.view, 0, new_view)
             self._enter(message, decision)
             replica.outbox.vote(message)
 
     def hear_new_view(self, message: Message) -> None:
-        """Takes a NEW_VIEW, if what it begins with follows from what it proves."""
+        """Enters the view of a NEW_VIEW, if its decision follows from the view changes that it contains."""
         config = self._replica.config
         if message.sender == self._replica.me:
-            self._new_view = message  # it is durable now, and others may have it
+            self._new_view = message  # it is durable now, so it may be resent to other replicas
             return
         is_old = message.view < self.view or (message.view == self.view and self.is_active)
         if is_old or message.sender != message.view % config.size:
             return
-        new = read_body(message.body, NewView)
-        decision = self._decide(new.changes, message.view) if new is not None else None
-        if new is not None and decision == (new.start, new.root, new.digests):
+        new_view = read_body(message.body, NewView)
+        decision = self._decide(new_view.changes, message.view) if new_view is not None else None
+        if new_view is not None and decision == (new_view.start, new_view.root, new_view.digests):
             self._new_view = message
-            self._enter(message, Decision(new.start, new.root, new.digests))
+            self._enter(message, Decision(new_view.start, new_view.root, new_view.digests))
         elif message.view == self.view:
-            self.leave(self.view + 1)  # its primary lies
+            self.leave(self.view + 1)  # the view's primary is faulty
 
     def _decide(self, messages: Sequence[Message], view: int) -> Decision | None:
-        """Returns what these view changes come to; None: they prove nothing."""
+        """Verifies VIEW_CHANGE messages and returns their decision, or None if they are invalid or too few."""
         config = self._replica.config
         changes = {}
-        for one in messages:
-            change = read_body(one.body, ViewChange) if one.kind is Kind.VIEW_CHANGE and one.view == view else None
-            if change is None or not is_possible(change, view, config) or one.sender in changes:
+        for message in messages:
+            change = (
+                read_body(message.body, ViewChange)
+                if message.kind is Kind.VIEW_CHANGE and message.view == view
+                else None
+            )
+            if change is None or not is_possible(change, view, config) or message.sender in changes:
                 return None
-            if not is_sound(one, config.size, self._replica.verify):
+            if not is_sound(message, config.size, self._replica.verify):
                 return None
-            changes[one.sender] = change
+            changes[message.sender] = change
         return decide(list(changes.values()), config) if len(changes) >= config.quorum else None
 
     def _enter(self, message: Message, decision: Decision) -> None:
+        """Activates and persists the view of a valid NEW_VIEW message."""
         replica = self._replica
         self.view = message.view
         self.is_active = True

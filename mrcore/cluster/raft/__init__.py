@@ -1,8 +1,9 @@
-"""A log that several nodes agree on, as long as most of them are up: Raft.
+"""Raft: a replicated log that stays available while a majority of its nodes is up.
 
-The algorithm is that of Ongaro, "Consensus: Bridging Theory and Practice", dissertation, Stanford University, 2014.
-Read ``entries``, ``log``, ``messages`` and ``actions``, then ``node``, which has the rules for all nodes, and
-``leading``, which has those for the one that leads.
+The algorithm is from Ongaro, "Consensus: Bridging Theory and Practice", dissertation, Stanford University, 2014. Read
+``entries``, ``log``, ``messages`` and ``actions``, then ``node`` (the rules for all nodes) and ``leading`` (the rules
+for the leader). ``config`` has the settings. Raft tolerates only crashes; :mod:`mrcore.cluster.pbft` also tolerates
+Byzantine faults.
 
 Multi-Paxos has the same guarantees and cost, but leaves snapshots, membership changes and reads unspecified;
 ``tests/cluster/paxos`` has a small Paxos for comparison. EPaxos (Moraru, Andersen and Kaminsky, SOSP 2013) removes the

@@ -1,4 +1,4 @@
-"""What a node of a group wants done, in this order."""
+"""The actions that a Raft node returns, which the caller performs in order."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from mrcore.cluster.raft.messages import Message
 
 
 class Role(enum.Enum):
-    """What a node does in its term."""
+    """The role of a node in its current term."""
 
     FOLLOWER = "follower"
-    CANDIDATE = "candidate"  # it wants to lead
+    CANDIDATE = "candidate"  # standing for election
     LEADER = "leader"
 
 
@@ -24,17 +24,18 @@ class Action(msgspec.Struct, frozen=True, gc=False):
 
 
 class Write(Action, frozen=True):
-    """Make this durable, and then call ``written`` with the number. Others may be done meanwhile, but writes in order.
+    """Persist this state, and call ``written`` with ``number`` once it is durable.
 
-    A crash may lose the last writes, but none of which ``written`` was told, and never the middle of one.
+    Other actions may proceed meanwhile, but writes must be applied in order. A crash may lose the latest writes, but
+    never a write that was reported to ``written``, and never the middle of a write.
     """
 
     number: int
     term: int
-    vote: str  # empty: none in this term
-    start: int = 0  # the entries take the place of those from here on; 0: the log stays as it is
+    vote: str  # empty if the node has not voted in this term
+    start: int = 0  # the entries replace the log from this index on; 0 leaves the log unchanged
     entries: tuple[Entry, ...] = ()
-    snapshot: Snapshot | None = None  # it takes the place of the old one, and of all entries that do not follow it
+    snapshot: Snapshot | None = None  # replaces the old snapshot and all entries that do not follow it
 
 
 class Send(Action, frozen=True):
@@ -45,28 +46,28 @@ class Send(Action, frozen=True):
 
 
 class Commit(Action, frozen=True):
-    """These entries are final. Each comes once, in its order."""
+    """Apply these committed entries. Each entry is delivered once, in log order."""
 
-    start: int  # index of the first one
+    start: int  # the index of the first entry
     entries: tuple[Entry, ...]
 
 
 class Restore(Action, frozen=True):
-    """What entries up to this one have come to is in the snapshot; they come no more."""
+    """Replace the state machine's state with this snapshot. The entries that it covers are not delivered."""
 
     snapshot: Snapshot
 
 
 class ReportRole(Action, frozen=True):
-    """The node has another role, or knows another leader. What it was to append in an earlier term may be lost."""
+    """Reports a change of the node's role or leader. Entries proposed in an earlier term may have been lost."""
 
     role: Role
     term: int
-    leader: str  # empty: it knows none
+    leader: str  # empty if no leader is known
 
 
 class EndRead(Action, frozen=True):
-    """Whoever has applied the entries up to an index knows all that was final when :meth:`RaftNode.read` was called."""
+    """The result of :meth:`RaftNode.read`: the read is linearizable once the entries up to ``index`` are applied."""
 
-    number: int  # as in read()
-    index: int  # 0: this node does not lead any more; ask the one that does
+    number: int  # as passed to read()
+    index: int  # 0 if this node is not the leader; retry on the leader

@@ -1,4 +1,4 @@
-"""Settings of a group; all its nodes should have the same. Times are in nanoseconds."""
+"""The settings of a Raft group, which should be equal on all nodes. Times are in nanoseconds."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ class RaftConfig(msgspec.Struct, frozen=True):
     """Settings of a group.
 
     Raises:
-        UsageError: an election would come before two heartbeats, or a number is below 1.
+        UsageError: the election timeout is shorter than two heartbeats, or a setting is below 1.
     """
 
-    heartbeat_ns: int = 100 * _MS  # from one word of the leader to the next
-    election_ns: int = 500 * _MS  # without a leader for so long, a node wants to be one; up to twice as long, at random
-    batch_bytes: int = 1 << 20  # of entries in one message; a larger entry goes alone
-    batches_max: int = 8  # messages with entries that a node has not answered
-    chunk_bytes: int = 256 << 10  # of a snapshot in one message
-    lag_max: int = 1000  # entries that a new voter may lack
+    heartbeat_ns: int = 100 * _MS  # the interval between the leader's heartbeats
+    election_ns: int = 500 * _MS  # the election timeout, randomized up to twice this value
+    batch_bytes: int = 1 << 20  # the maximum entry data per message; a larger entry is sent alone
+    batches_max: int = 8  # the maximum number of unacknowledged batches per follower
+    chunk_bytes: int = 256 << 10  # the snapshot data per message
+    lag_max: int = 1000  # how many entries a learner may lack when it becomes a voter
 
     def __post_init__(self) -> None:
-        if low := [name for name in self.__struct_fields__ if getattr(self, name) < 1]:
-            raise UsageError(f"raft: {low[0]} is below 1")
+        if invalid_names := [name for name in self.__struct_fields__ if getattr(self, name) < 1]:
+            raise UsageError(f"raft: the setting {invalid_names[0]} is below 1")
         if self.election_ns < 2 * self.heartbeat_ns:
             raise UsageError("raft: election_ns is less than two heartbeats: one lost message would depose a leader")

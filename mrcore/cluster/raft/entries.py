@@ -1,4 +1,4 @@
-"""What stands in a log."""
+"""The entries of a Raft log, and the group membership that they can carry."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ Names = Annotated[tuple[Name, ...], msgspec.Meta(max_length=MEMBERS_MAX)]
 
 
 class Group(msgspec.Struct, frozen=True, array_like=True):
-    """Who belongs to a group. Both lists are sorted, and have no name in common."""
+    """The members of a Raft group. The two lists are sorted and disjoint."""
 
     voters: Names
-    learners: Names = ()  # they get all entries, and have no say: nodes that are new, until they have caught up
+    learners: Names = ()  # new nodes, which receive all entries but do not vote until they have caught up
 
     @property
     def quorum(self) -> int:
-        """How many voters are enough to decide: any two quorums have one in common."""
+        """The size of a majority of the voters, so that any two quorums overlap."""
         return len(self.voters) // 2 + 1
 
     @property
@@ -33,17 +33,17 @@ class Group(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Kind(enum.IntEnum):
-    """What an entry is for."""
+    """The type of a log entry."""
 
-    DATA = 0  # for whoever uses the log
-    BEGINNING = 1  # the first one of each leader
-    GROUP = 2  # another group
+    DATA = 0  # application data
+    BEGINNING = 1  # the no-op entry with which each leader starts its term
+    GROUP = 2  # a membership change
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One entry. Its index is its place in the log, from 1."""
+    """One log entry. Its index is its position in the log, starting at 1."""
 
-    term: Number  # of the leader that has made it
+    term: Number  # the term of the leader that created the entry
     kind: Kind
     data: bytes
 

@@ -1,7 +1,7 @@
-"""What the leader of a term does: it sends its entries to all others, and says which of them are final.
+"""The Raft leader: replicates its entries to the other nodes, and decides which entries are committed.
 
-An entry is final when a quorum has it, and it or a later one is of the leader's own term (section 3.6.2). So the first
-thing that a leader appends is an entry of its own: only then does it know what is final.
+An entry is committed when a quorum has stored it, and it or a later such entry is from the leader's own term (section
+3.6.2). So a new leader first appends a no-op entry; only then can it determine the commit index.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ if TYPE_CHECKING:
 
 
 class _Peer:
-    """What the leader knows of another node.
+    """The leader's replication state for one follower.
 
     Attributes:
-        match: both logs are the same up to here.
-        next: the first entry that was not sent.
-        batches: messages with entries that have no answer.
-        is_probed: the leader does not know where the logs part, and asks with one message at a time.
-        sent_ns: when something was sent last that wants an answer.
-        told_ns: when anything was sent last.
-        heard_ns: when it answered last.
-        round: the last one that it has answered.
-        offset: of the next piece of a snapshot that it needs.
+        match: the index up to which both logs are known to match.
+        next: the index of the first entry that has not been sent.
+        batches: the number of unacknowledged messages with entries.
+        is_probed: whether the leader is still searching for where the logs diverge, one message at a time.
+        sent_ns: when entries or a snapshot chunk were last sent.
+        told_ns: when any message was last sent, including heartbeats.
+        heard_ns: when the follower last replied.
+        round: the latest heartbeat round that the follower has acknowledged.
+        offset: the offset of the next snapshot chunk that the follower needs.
     """
 
     __slots__ = ("batches", "heard_ns", "is_probed", "match", "next", "offset", "round", "sent_ns", "told_ns")
@@ -50,16 +50,16 @@ class _Peer:
 
 
 class Leading:
-    """See the module. It belongs to one node and one term."""
+    """The replication state and pending reads of one node while it leads one term."""
 
     def __init__(self, node: RaftNode) -> None:
         self._node = node
         config = node.config
         self._peers: dict[str, _Peer] = {}
-        # of its own entries
+        # The current heartbeat round, and the index of this leader's first entry.
         self._round = 0
         self._first = node.log.last + 1
-        self._reads: list[tuple[int, int, int]] = []  # number, round and index
+        self._reads: list[tuple[int, int, int]] = []  # pending reads: ID, heartbeat round and read index
         self._beat_ns = node.now_ns
         self._check_ns = node.now_ns + config.election_ns
 
@@ -74,12 +74,12 @@ class Leading:
         self._put([Entry(self._node.term, Kind.BEGINNING, b"")])
 
     def end(self) -> None:
-        """Tells all who want to read that somebody else may lead."""
+        """Fails all pending reads, because another node may now be the leader."""
         for number, _, _ in self._reads:
             self._node.actions.append(EndRead(number, 0))
 
     def _meet(self) -> None:
-        """Takes the group that is in the log now."""
+        """Updates the set of followers to match the latest membership in the log."""
         node = self._node
         self._peers = {
             name: self._peers.get(name) or _Peer(node.log.last + 1, node.now_ns)
@@ -92,18 +92,18 @@ class Leading:
     def propose(self, data: Sequence[bytes]) -> int:
         """Appends entries; returns the index of the first one."""
         index = self._node.log.last + 1
-        self._put([Entry(self._node.term, Kind.DATA, one) for one in data])
+        self._put([Entry(self._node.term, Kind.DATA, payload) for payload in data])
         return index
 
     def change(self, group: Group) -> int:
-        """Begins another group; returns the index of its entry. It counts from now on.
+        """Appends a membership change, which takes effect immediately, and returns the index of its entry.
 
-        Any two quorums of the old group and the new one must have a node in common. So one voter comes or goes at a
-        time, and only when the change before is final, and something of this term (section 4.1, and the author's
-        correction of 10 July 2015).
+        Every quorum of the old group must overlap every quorum of the new group. So only one voter is added or removed
+        at a time, and only after the previous change and an entry of this term have been committed (section 4.1, and
+        the author's correction of 10 July 2015).
 
         Raises:
-            UsageError: that is not so, or a new voter lacks too many entries.
+            UsageError: the change violates these rules, or a new voter lacks too many entries.
         """
         node = self._node
         old = self._node.log.group
@@ -119,6 +119,7 @@ class Leading:
         return node.log.last
 
     def _put(self, entries: Sequence[Entry]) -> None:
+        """Appends entries to the leader's log and sends them to the followers."""
         node = self._node
         node.put(node.log.last + 1, entries)
         if entries[-1].kind is Kind.GROUP:
@@ -128,7 +129,7 @@ class Leading:
         self.advance()
 
     def advance(self) -> None:
-        """Notes which entries are final."""
+        """Advances the commit index to the last entry of this term that a quorum has stored."""
         node = self._node
         voters = self._node.log.group.voters
         matches = [node.durable if name == node.me else self._peers[name].match for name in voters]
@@ -137,50 +138,52 @@ class Leading:
             node.commit_to(index)
             self._end_reads()
             if node.me not in voters and node.commit >= node.log.group_index:
-                node.follow(node.term)  # it has led its own removal (section 4.2.2)
+                node.follow(node.term)  # step down after committing its own removal (section 4.2.2)
 
     # ---- other nodes ----------------------------------------------------------------------------------
 
     def pass_time(self) -> None:
-        """Speaks to all others now and then, and stops to lead if too few answer."""
+        """Sends the heartbeats that are due, and steps down if no quorum replied within the election timeout."""
         node = self._node
         if node.now_ns >= self._check_ns:
             self._check_ns = node.now_ns + node.config.election_ns
-            if not self._is_quorum({name for name, one in self._peers.items() if self._is_heard(one)}):
+            if not self._is_quorum({name for name, peer in self._peers.items() if self._is_heard(peer)}):
                 node.follow(node.term)
                 return
         if node.now_ns >= self._beat_ns:
             self._beat(node.now_ns - node.config.heartbeat_ns)
 
     def behind(self) -> dict[str, int]:
-        """See :meth:`mrcore.cluster.raft.node.RaftNode.behind`."""
+        """Returns the number of entries that each responsive node lacks, by name."""
         last = self._node.log.last
         others = {name: last - peer.match for name, peer in self._peers.items() if self._is_heard(peer)}
         return {self._node.me: 0} | others
 
     def _is_heard(self, peer: _Peer) -> bool:
+        """Returns whether a follower has replied within the election timeout."""
         return self._node.now_ns - peer.heard_ns < self._node.config.election_ns
 
     def _is_quorum(self, names: set[str]) -> bool:
+        """Returns whether these nodes and the leader together form a quorum."""
         group = self._node.log.group
         return len((names | {self._node.me}) & set(group.voters)) >= group.quorum
 
     def _beat(self, since_ns: int) -> None:
-        """Speaks to all others who have been told nothing since a time."""
+        """Starts a heartbeat round: retransmits lost entries, and contacts followers idle since ``since_ns``."""
         node = self._node
         self._round += 1
         for name, peer in self._peers.items():
-            if peer.batches and node.now_ns - peer.sent_ns >= 2 * node.config.heartbeat_ns:  # something is lost
+            if peer.batches and node.now_ns - peer.sent_ns >= 2 * node.config.heartbeat_ns:  # a message was lost
                 peer.next = peer.match + 1
                 peer.batches = 0
                 peer.is_probed = True
             if not self._go_on(name, peer) and peer.told_ns <= since_ns:
                 self._send(name, max(peer.next, node.log.snapshot.index + 1), [])
-        told_ns = min([peer.told_ns for peer in self._peers.values()], default=node.now_ns)
-        self._beat_ns = told_ns + node.config.heartbeat_ns
+        oldest_message_ns = min([peer.told_ns for peer in self._peers.values()], default=node.now_ns)
+        self._beat_ns = oldest_message_ns + node.config.heartbeat_ns
 
     def _go_on(self, name: str, peer: _Peer) -> bool:
-        """Sends a node what it lacks, as far as it can take more; returns whether it was sent anything."""
+        """Sends a follower missing entries or a snapshot chunk, if flow control allows. Returns whether it did."""
         node = self._node
         log = self._node.log
         has_sent = False
@@ -197,51 +200,61 @@ class Leading:
         return has_sent
 
     def _send(self, name: str, start: int, entries: Sequence[Entry]) -> None:
+        """Sends a follower the entries that start at index ``start``; without entries, this is a heartbeat."""
         node = self._node
-        before = start - 1
-        term = node.log.term_at(before)
-        assert term is not None
-        message = Append(node.term, before, term, tuple(entries), node.commit, self._round)
+        previous_index = start - 1
+        previous_term = node.log.term_at(previous_index)
+        assert previous_term is not None
+        message = Append(node.term, previous_index, previous_term, tuple(entries), node.commit, self._round)
         self._peers[name].told_ns = node.now_ns
         node.send(name, message, at_once=True)
 
     def _send_chunk(self, name: str, peer: _Peer) -> None:
+        """Sends a follower the next chunk of the snapshot."""
         node = self._node
         snapshot = self._node.log.snapshot
         data = snapshot.data[peer.offset : peer.offset + node.config.chunk_bytes]
         is_last = peer.offset + len(data) == len(snapshot.data)
-        check = zlib.crc32(snapshot.data) if is_last else 0
+        checksum = zlib.crc32(snapshot.data) if is_last else 0
         peer.batches = 1
         peer.sent_ns = node.now_ns
         peer.told_ns = node.now_ns
         node.send(
             name,
             SendChunk(
-                node.term, snapshot.index, snapshot.term, snapshot.group, peer.offset, data, is_last, check, self._round
+                node.term,
+                snapshot.index,
+                snapshot.term,
+                snapshot.group,
+                peer.offset,
+                data,
+                is_last,
+                checksum,
+                self._round,
             ),
             at_once=True,
         )
 
     def hear(self, name: str, message: Appended | ChunkTaken) -> None:
-        """Takes an answer."""
+        """Updates a follower's progress from its reply, backing up after a log mismatch, and sends it more."""
         peer = self._peers.get(name)
         if peer is None:
             return
         peer.heard_ns = self._node.now_ns
         peer.round = max(peer.round, message.round)
-        snapshot = self._node.log.snapshot.index
+        snapshot_index = self._node.log.snapshot.index
         if isinstance(message, ChunkTaken):
-            peer.offset = message.offset if message.index == snapshot else 0
+            peer.offset = message.offset if message.index == snapshot_index else 0
             peer.batches = 0
         elif message.fits:
             peer.match = max(peer.match, message.match)
-            if peer.next > snapshot or peer.match >= snapshot:  # else it still needs the snapshot
+            if peer.next > snapshot_index or peer.match >= snapshot_index:  # otherwise it still needs the snapshot
                 peer.next = max(peer.next, peer.match + 1)
                 peer.is_probed = False
                 peer.offset = 0
                 peer.batches = max(0, peer.batches - 1)
             self.advance()
-        elif peer.next > snapshot:
+        elif peer.next > snapshot_index:
             peer.next = max(peer.match + 1, min(message.match + 1, peer.next - 1))
             peer.is_probed = True
             peer.batches = 0
@@ -251,19 +264,19 @@ class Leading:
     # ---- reading --------------------------------------------------------------------------------------
 
     def read(self, number: int) -> None:
-        """Notes that somebody wants to know all that is final now."""
+        """Registers a linearizable read, and starts a heartbeat round to confirm that this node still leads."""
         self._reads.append((number, self._round + 1, max(self._node.commit, self._first)))
         self._beat(self._node.now_ns)
         self._end_reads()
 
     def _end_reads(self) -> None:
-        """Answers those since whose question a quorum has said that this node still leads."""
+        """Completes the reads whose index is committed and whose heartbeat round a quorum has acknowledged."""
         node = self._node
-        left = []
-        for number, since, index in self._reads:
-            heard = {name for name, peer in self._peers.items() if peer.round >= since}
-            if node.commit >= index and self._is_quorum(heard):
+        pending = []
+        for number, read_round, index in self._reads:
+            confirmed_by = {name for name, peer in self._peers.items() if peer.round >= read_round}
+            if node.commit >= index and self._is_quorum(confirmed_by):
                 node.actions.append(EndRead(number, index))
             else:
-                left.append((number, since, index))
-        self._reads = left
+                pending.append((number, read_round, index))
+        self._reads = pending

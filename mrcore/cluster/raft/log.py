@@ -1,4 +1,4 @@
-"""The log of one node, as it is in memory: a snapshot of what was committed long ago, and the entries behind it."""
+"""A Raft node's in-memory log: a snapshot of older committed entries, and the entries after it."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ if TYPE_CHECKING:
 
 
 class Snapshot(msgspec.Struct, frozen=True, array_like=True):
-    """What all entries up to one have come to."""
+    """The state after applying all entries up to ``index``."""
 
-    index: Number  # of the last one; 0: there was none
+    index: Number  # the last included entry; 0 if there is none
     term: Number
     group: Group
     data: bytes  # opaque
 
 
 class RaftLog:
-    """Entries by their indices.
+    """A snapshot and the entries after it, addressed by log index.
 
     Args:
-        snapshot: what comes before the entries.
-        entries: those behind it.
+        snapshot: the state before the first entry.
+        entries: the entries after the snapshot.
 
     Attributes:
-        snapshot: as given, or the last one that came later.
+        snapshot: the latest snapshot.
         last: the index of the last entry.
     """
 
@@ -47,49 +47,51 @@ class RaftLog:
 
     @property
     def group(self) -> Group:
-        """The last group in the log. It counts from when its entry is there, committed or not (section 4.1)."""
+        """The latest membership, which applies as soon as it is appended, committed or not (section 4.1)."""
         return self._groups[-1][1] if self._groups else self.snapshot.group
 
     @property
     def group_index(self) -> int:
-        """The index of the entry with that group; 0: it is that of the snapshot."""
+        """The index of the latest membership entry, or 0 if the membership comes from the snapshot."""
         return self._groups[-1][0] if self._groups else 0
 
     def group_at(self, index: int) -> Group:
-        """Returns the group that counted when an entry was the last one."""
-        return next((group for at, group in reversed(self._groups) if at <= index), self.snapshot.group)
+        """Returns the membership that was in effect at a log index."""
+        return next(
+            (group for group_index, group in reversed(self._groups) if group_index <= index), self.snapshot.group
+        )
 
     def term_at(self, index: int) -> int | None:
-        """Returns the term of an entry; None: the log does not have it, or not any more."""
+        """Returns the term of the entry at ``index``, or None if it is past the end or was compacted."""
         if index == self.snapshot.index:
             return self.snapshot.term
-        at = index - self.snapshot.index - 1
-        return self._entries[at].term if 0 <= at < len(self._entries) else None
+        offset = index - self.snapshot.index - 1
+        return self._entries[offset].term if 0 <= offset < len(self._entries) else None
 
     def first_of_term(self, index: int) -> int:
-        """Returns the first entry of those just before an entry, and with it, that have its term."""
+        """Returns the first index after the snapshot that has the same term as the entry at ``index``."""
         term = self.term_at(index)
         while index - 1 > self.snapshot.index and self.term_at(index - 1) == term:
             index -= 1
         return index
 
     def entries(self, start: int, stop: int) -> list[Entry]:
-        """Returns the entries from ``start`` on, before ``stop``."""
+        """Returns the entries from ``start`` up to, but excluding, ``stop``."""
         first = self.snapshot.index + 1
         assert first <= start <= stop <= self.last + 1, (start, stop)
         return self._entries[start - first : stop - first]
 
     def batch(self, start: int, size_max: int) -> list[Entry]:
-        """Returns entries from ``start`` on, of so many bytes at most; at least one, if there is one."""
+        """Returns up to ``size_max`` bytes of entries from ``start`` on, but at least one entry if any exists."""
         size = 0
-        at = start - self.snapshot.index - 1
-        stop = at
+        offset = start - self.snapshot.index - 1
+        stop = offset
         while stop < len(self._entries) and (size := size + len(self._entries[stop].data)) <= size_max:
             stop += 1
-        return self._entries[at : max(stop, at + 1)]
+        return self._entries[offset : max(stop, offset + 1)]
 
     def put(self, start: int, entries: Sequence[Entry]) -> None:
-        """Has these entries from ``start`` on, in the place of those that are there."""
+        """Replaces all entries from index ``start`` on with these entries."""
         del self._entries[start - self.snapshot.index - 1 :]
         while self._groups and self._groups[-1][0] >= start:
             self._groups.pop()
@@ -98,14 +100,16 @@ class RaftLog:
         self._groups += _groups_in(entries, start)
 
     def compact(self, snapshot: Snapshot) -> None:
-        """Takes a snapshot in the place of the entries up to its own. Entries behind it stay if they fit to it."""
-        fits = self.term_at(snapshot.index) == snapshot.term
-        self._entries = self._entries[snapshot.index - self.snapshot.index :] if fits else []
-        self._groups = [one for one in self._groups if one[0] > snapshot.index] if fits else []
+        """Replaces the entries that a snapshot covers. Later entries are kept only if the log matches it."""
+        matches = self.term_at(snapshot.index) == snapshot.term
+        self._entries = self._entries[snapshot.index - self.snapshot.index :] if matches else []
+        self._groups = [change for change in self._groups if change[0] > snapshot.index] if matches else []
         self.snapshot = snapshot
         self.last = snapshot.index + len(self._entries)
 
 
 def _groups_in(entries: Sequence[Entry], start: int) -> list[tuple[int, Group]]:
-    """Returns the groups in entries from ``start`` on, with their indices."""
-    return [(start + at, decode_group(one.data)) for at, one in enumerate(entries) if one.kind is Kind.GROUP]
+    """Returns (index, group) for each membership entry, given that the first entry has index ``start``."""
+    return [
+        (start + offset, decode_group(entry.data)) for offset, entry in enumerate(entries) if entry.kind is Kind.GROUP
+    ]

@@ -1,11 +1,11 @@
-"""What nodes of a group say to each other.
+"""The messages between Raft nodes.
 
 ====================  ================================================
-question              answer
+request               reply
 ====================  ================================================
 :class:`AskVote`      :class:`Vote`
 :class:`Append`       :class:`Appended`
-:class:`SendChunk`    :class:`ChunkTaken`; of the last one, Appended
+:class:`SendChunk`    :class:`ChunkTaken`; Appended for the last chunk
 ====================  ================================================
 """
 
@@ -20,62 +20,62 @@ from mrcore.errors import ProtocolError
 
 
 class Message(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
-    """Base of all messages. The transport says who has sent it."""
+    """Base of all messages. The transport identifies the sender."""
 
-    term: Number  # of the sender
+    term: Number  # the sender's term
 
 
 class AskVote(Message, frozen=True):
-    """May I lead in this term?"""
+    """Requests a vote for the sender as the leader of ``term`` (RequestVote in the paper)."""
 
-    last: Number  # the index of my last entry
+    last: Number  # the index of the candidate's last entry
     last_term: Number
-    is_try: bool  # I only want to know, and the term has not begun
+    is_try: bool  # a pre-vote: the candidate has not started the term yet
 
 
 class Vote(Message, frozen=True):
-    """Answers AskVote. Of a try, ``term`` is that of the question if it is granted."""
+    """The reply to AskVote. For a granted pre-vote, ``term`` is the requested term."""
 
     is_try: bool
     is_granted: bool
 
 
 class Append(Message, frozen=True):
-    """I lead. These entries come behind one that you have."""
+    """Replicates entries from the leader, and serves as its heartbeat (AppendEntries in the paper)."""
 
-    before: Number  # the index of that one
+    before: Number  # the index of the preceding entry, which the follower must have
     before_term: Number
     entries: tuple[Entry, ...]
-    commit: Number  # all entries up to this one are committed
-    round: Number  # for the answer
+    commit: Number  # the leader's commit index
+    round: Number  # the heartbeat round, echoed in the reply
 
 
 class Appended(Message, frozen=True):
-    """Answers Append."""
+    """The reply to Append."""
 
     round: Number
-    match: Number  # your log and mine are the same up to here, and durable; if it is not ``fits``, they may be
-    fits: bool  # whether I had the entry before
+    match: Number  # the logs match and are durable up to this index; only a hint if ``fits`` is false
+    fits: bool  # whether the follower had the preceding entry
 
 
 class SendChunk(Message, frozen=True):
-    """A piece of a snapshot, for who lacks entries that I do not have any more."""
+    """A snapshot chunk for a follower that lacks compacted entries (InstallSnapshot in the paper)."""
 
-    index: Number  # as in the snapshot
+    index: Number  # the last entry that the snapshot includes
     index_term: Number
     group: Group
-    offset: Number  # of this piece
+    offset: Number  # this chunk's offset in the snapshot
     data: bytes
     is_last: bool
-    check: Annotated[int, msgspec.Meta(ge=0)]  # CRC-32 of all pieces, in the last one
+    check: Annotated[int, msgspec.Meta(ge=0)]  # the CRC-32 of the whole snapshot, set in the last chunk
     round: Number
 
 
 class ChunkTaken(Message, frozen=True):
-    """Answers SendChunk."""
+    """The reply to SendChunk."""
 
     index: Number
-    offset: Number  # of the next piece
+    offset: Number  # the offset of the next chunk that the follower needs
     round: Number
 
 
@@ -88,7 +88,7 @@ def decode(payload: bytes) -> Message:
     """Returns the message that a peer sent.
 
     Raises:
-        ProtocolError: it is none.
+        ProtocolError: the payload is not a valid message.
     """
     try:
         message: Message = _decode(payload)

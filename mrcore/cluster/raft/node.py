@@ -1,15 +1,15 @@
-"""One node of a group: messages, time and the news of its disk go in, and what is to be done comes out.
+"""A Raft node as a state machine: it takes messages, time and completed writes, and returns actions.
 
-What a node says must still be true after it was killed. So no word goes out before all is durable that it depends on:
-the term, the vote and the entries. Each :class:`Write` has a number, and messages wait for the last one that was wanted
-before them. A leader sends entries while it still writes them itself, because they count for it only when they are
-written (section 10.2.1 of the dissertation).
+A node's messages must remain true after a crash. So a message is sent only once the term, vote and entries that it
+depends on are durable: each :class:`Write` has a number, and a message waits for the last write queued before it. A
+leader may send entries while it is still writing them, because it counts itself toward the quorum only afterwards
+(section 10.2.1 of the dissertation).
 
-Whoever drives a node
+The caller must:
 
-1. does what the actions say, in their order, and calls :meth:`written` when a write is durable;
-2. gives it each message with the name of who has sent it, and calls :meth:`pass_time` when :attr:`due_ns` has come;
-3. starts it again from what is durable: term, vote, snapshot and entries.
+1. perform the actions in order, and call :meth:`written` when a write is durable;
+2. pass in each message with its sender's name, and call :meth:`pass_time` at :attr:`due_ns`;
+3. restart a node from its durable state: term, vote, snapshot and entries.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
 
 class Durable(NamedTuple):
-    """What a node knows after a start. A new group begins on all nodes with the same snapshot, whose index is 0."""
+    """The persistent state that a node starts from. In a new group, all nodes have the same snapshot at index 0."""
 
     snapshot: Snapshot
     term: int = 0
@@ -52,26 +52,26 @@ class _Wanted(NamedTuple):
     """A write that is not durable yet."""
 
     number: int
-    start: int  # from here on, the log on the disk may not be ours
-    last: int  # our last entry then
+    start: int  # from this index on, the log on disk may differ from the log in memory
+    last: int  # the last log index when the write was queued
 
 
 class RaftNode:
-    """See the module.
+    """One node of a Raft group. Its event methods return actions, which the caller performs in order.
 
     Args:
         me: the name of this node.
-        state: what was durable.
-        rng: for the time until it wants to lead.
-        now_ns: the time of a clock that is never set; as in all calls.
-        config: settings of the group.
+        state: the persistent state to start from.
+        rng: randomizes the election timeout.
+        now_ns: the time of a monotonic clock. All calls must use the same clock.
+        config: the settings of the group.
 
     Attributes:
-        term: the last one that it knows.
-        role: what it does in that term.
-        leader: who leads, as far as it knows; empty: nobody.
-        commit: the index of the last entry that it knows to be final.
-        log: its entries.
+        term: the latest term that the node has seen.
+        role: the node's role in that term.
+        leader: the name of the current leader, or empty if none is known.
+        commit: the index of the last entry known to be committed.
+        log: the node's log.
         due_ns: when to call :meth:`pass_time` next.
     """
 
@@ -89,21 +89,22 @@ class RaftNode:
         self._leading: Leading | None = None
         self._votes: set[str] = set()
         self._is_trying = False
-        self._heard_ns = now_ns - config.election_ns  # from a leader
+        self._heard_ns = now_ns - config.election_ns  # when a leader's message last arrived
         self._wanted: deque[_Wanted] = deque()
-        self._waiting: deque[tuple[int, Send]] = deque()  # messages, and the writes that they wait for
+        # Held messages, each with the number of the write that it awaits.
+        self._waiting: deque[tuple[int, Send]] = deque()
         self._writes = 0
         self.durable = self.log.last
         self._chunks = bytearray()
-        self._chunks_of = 0, 0  # index and term of the snapshot that they belong to
+        self._chunks_of = 0, 0  # the index and term of the snapshot being received
         self.actions: list[Action] = []
         self._put_election_off()
         self.due_ns = self._election_ns
 
-    # ---- what happens -------------------------------------------------------------------------------
+    # ---- events ------ -------------------------------------------------------------------------------
 
     def receive(self, sender: str, message: Message, now_ns: int) -> list[Action]:
-        """Takes a message."""
+        """Handles a message from another node and returns the actions to perform."""
         self.now_ns = now_ns
         match message:
             case AskVote():
@@ -122,21 +123,23 @@ class RaftNode:
         return self._take_actions()
 
     def pass_time(self, now_ns: int) -> list[Action]:
-        """Does what is due."""
+        """Handles the heartbeat or election timers that have expired, and returns the actions to perform."""
         self.now_ns = now_ns
         if self._leading is not None:
             self._leading.pass_time()
         elif now_ns >= self._election_ns:
             self._put_election_off()
-            # Who is to leave may alone have the entry that says so, until that is final (section 4.2.2).
+            # A removed voter may campaign until its removal is committed, because it may be the only node that has that
+            # entry (section 4.2.2).
             if self.me in (*self.log.group.voters, *self.log.group_at(self.commit).voters):
                 self._try_to_lead()
         return self._take_actions()
 
     def suspect(self, name: str, now_ns: int) -> list[Action]:
-        """Hears that a node has probably died, because its connections have ended.
+        """Reports that a node has probably died, for example because its connections closed.
 
-        If it led, this node tries to lead soon, and lets others try. A wrong suspicion costs an election.
+        If it was the leader, this node starts an election soon and grants votes to other candidates. A false suspicion
+        costs an election.
         """
         self.now_ns = now_ns
         if name == self.leader and self.role is Role.FOLLOWER:
@@ -145,11 +148,11 @@ class RaftNode:
         return self._take_actions()
 
     def written(self, number: int, now_ns: int) -> list[Action]:
-        """Hears that all writes up to this one are durable."""
+        """Records that all writes up to ``number`` are durable, and releases the messages that waited for them."""
         self.now_ns = now_ns
         while self._wanted and self._wanted[0].number <= number:
             self.durable = self._wanted.popleft().last
-        self.durable = min([self.durable, *(one.start - 1 for one in self._wanted)])
+        self.durable = min([self.durable, *(write.start - 1 for write in self._wanted)])
         while self._waiting and self._waiting[0][0] <= number:
             self.actions.append(self._waiting.popleft()[1])
         if self._leading is not None:
@@ -162,17 +165,17 @@ class RaftNode:
         """Appends entries to the log of the group.
 
         Returns:
-            The index of the first one, and what to do. 0: this node does not lead. They are final when :class:`Commit`
-            has them. If another node leads before that, they may be lost.
+            The index of the first entry, or 0 if this node is not the leader, and the actions to perform. The entries
+            are committed when a :class:`Commit` delivers them. If the leader changes before that, they may be lost.
         """
         self.now_ns = now_ns
         index = 0 if self._leading is None else self._leading.propose(data)
         return index, self._take_actions()
 
     def read(self, number: int, now_ns: int) -> list[Action]:
-        """Asks up to where somebody has to know the log who wants to know all that is final now.
+        """Starts a linearizable read (the ReadIndex protocol, section 6.4).
 
-        The :class:`EndRead` with this number says it (section 6.4).
+        The :class:`EndRead` with this number has the index up to which the caller must apply the log before reading.
         """
         self.now_ns = now_ns
         if self._leading is None:
@@ -182,21 +185,21 @@ class RaftNode:
         return self._take_actions()
 
     def behind(self) -> dict[str, int]:
-        """Returns how many entries each node lacks that answers; nothing if this node does not lead."""
+        """Returns the number of entries that each responsive node lacks; empty if this node is not the leader."""
         return {} if self._leading is None else self._leading.behind()
 
     def change(self, group: Group, now_ns: int) -> tuple[int, list[Action]]:
-        """Changes who belongs to the group; as :meth:`propose`.
+        """Proposes a membership change. Returns its index and the actions, like :meth:`propose`.
 
         Raises:
-            UsageError: that cannot be done in one step, or not now.
+            UsageError: the change needs more than one step, or is not allowed yet.
         """
         self.now_ns = now_ns
         index = 0 if self._leading is None else self._leading.change(group)
         return index, self._take_actions()
 
     def compact(self, index: int, data: bytes, now_ns: int) -> list[Action]:
-        """Takes what all entries up to one have come to, so that these can go. The entry must be final."""
+        """Replaces the entries up to ``index``, which must be committed, with a snapshot of the state ``data``."""
         self.now_ns = now_ns
         assert index <= self.commit, (index, self.commit)
         if index > self.log.snapshot.index:
@@ -213,7 +216,7 @@ class RaftNode:
         self._election_ns = self.now_ns + self.config.election_ns + self._rng.randrange(self.config.election_ns)
 
     def _try_to_lead(self) -> None:
-        """Asks whether others would vote for this node, before it begins a term (section 9.6).
+        """Starts a pre-vote: asks whether other nodes would vote for this one, without a new term (section 9.6).
 
         Otherwise a node that was cut off would come back with a higher term, and depose a good leader.
         """
@@ -229,27 +232,29 @@ class RaftNode:
                 self.send(name, AskVote(term, self.log.last, self.log.last_term, self._is_trying))
 
     def _begin_term(self) -> None:
+        """Becomes a candidate in the next term and requests votes."""
         self._is_trying = False
         self._votes = set()
         self.term = self.term + 1
         self._vote = self.me
-        self.write()  # its own vote counts when it is durable, like those of others
+        self.write()  # like any vote, its own counts only once it is durable
         self._set_role(Role.CANDIDATE, "")
         self._ask_for_votes(self.term)
 
     def _answer_vote(self, sender: str, message: AskVote) -> None:
-        is_led = self._leading is not None or self.now_ns - self._heard_ns < self.config.election_ns
-        is_new = message.term > self.term
-        is_complete = (message.last_term, message.last) >= (self.log.last_term, self.log.last)
+        """Grants or refuses a vote or pre-vote. Only a candidate with an up-to-date log can get it."""
+        has_leader = self._leading is not None or self.now_ns - self._heard_ns < self.config.election_ns
+        is_newer_term = message.term > self.term
+        is_up_to_date = (message.last_term, message.last) >= (self.log.last_term, self.log.last)
         if message.is_try:
-            is_granted = is_new and is_complete and not is_led
+            is_granted = is_newer_term and is_up_to_date and not has_leader
             self.send(sender, Vote(message.term if is_granted else self.term, True, is_granted))
             return
-        if is_new and is_led:
-            return  # who is not heard of by us may be cut off from the leader, or removed (section 4.2.3)
-        if is_new:
+        if is_newer_term and has_leader:
+            return  # the candidate may be cut off from the leader, or removed from the group (section 4.2.3)
+        if is_newer_term:
             self.follow(message.term)
-        is_granted = message.term == self.term and is_complete and self._vote in ("", sender)
+        is_granted = message.term == self.term and is_up_to_date and self._vote in ("", sender)
         if is_granted:
             self._put_election_off()
             if not self._vote:
@@ -258,13 +263,15 @@ class RaftNode:
         self.send(sender, Vote(self.term, False, is_granted))
 
     def _count_vote(self, sender: str, message: Vote) -> None:
-        is_due = message.is_granted and message.is_try == self._is_trying
-        if is_due and message.term == self.term + message.is_try and self.role is not Role.LEADER:
+        """Counts a vote granted in the current election, or becomes a follower on a refusal from a later term."""
+        is_granted_in_phase = message.is_granted and message.is_try == self._is_trying
+        if is_granted_in_phase and message.term == self.term + message.is_try and self.role is not Role.LEADER:
             self._add_vote(sender)
         elif message.term > self.term and not message.is_granted:
             self.follow(message.term)
 
     def _add_vote(self, name: str) -> None:
+        """Records a vote. With a quorum, moves from pre-vote to election, or from election to leadership."""
         if name in self.log.group.voters:
             self._votes.add(name)
         if len(self._votes) < self.log.group.quorum:
@@ -277,7 +284,7 @@ class RaftNode:
             self._leading.begin()
 
     def follow(self, term: int, leader: str = "") -> None:
-        """Does not lead, or want to lead, any more."""
+        """Becomes a follower in ``term``, ending any leadership or candidacy."""
         if term > self.term:
             self.term = term
             self._vote = ""
@@ -290,20 +297,21 @@ class RaftNode:
         self._set_role(Role.FOLLOWER, leader)
 
     def _set_role(self, role: Role, leader: str) -> None:
+        """Sets the role and the known leader, and reports any change to the caller."""
         if (self.role, self.leader) != (role, leader) or role is not Role.FOLLOWER:
             self.role = role
             self.leader = leader
             self.actions.append(ReportRole(role, self.term, leader))
 
-    # ---- what the leader says ---------------------------------------------------------------------------
+    # ---- following a leader ---------------------------------------------------------------------------
 
     def _obeys(self, sender: str, message: Append | SendChunk) -> bool:
-        """Whether a message is from the leader of this term; an older one is told of the term."""
+        """Follows the sender and returns True, or rejects it with the current term if its term is stale."""
         if message.term < self.term:
-            # Without the round: if the sender leads our term by now, its readers would take that for an answer to them.
+            # Omit the round: if the sender leads the current term by now, it would count this as confirming a read.
             self.send(sender, Appended(self.term, 0, 0, False))
             return False
-        assert self._leading is None or message.term > self.term, "a term with two leaders"
+        assert self._leading is None or message.term > self.term, "two nodes claim to be the leader of the same term"
         if message.term > self.term or self.role is not Role.FOLLOWER or self.leader != sender:
             self.follow(message.term, sender)
         self._is_trying = False
@@ -312,29 +320,34 @@ class RaftNode:
         return True
 
     def _append(self, sender: str, message: Append) -> None:
+        """Appends the leader's entries, replacing conflicting ones, or rejects them if the logs do not match."""
         log = self.log
-        before = message.before
+        previous_index = message.before
         entries = message.entries
-        if before < log.snapshot.index:  # what the snapshot has is final, so it is the same there
-            entries = entries[log.snapshot.index - before :]
-            before = log.snapshot.index
-        elif log.term_at(before) != message.before_term:
-            match = log.last if before > log.last else log.first_of_term(before) - 1
+        if previous_index < log.snapshot.index:  # entries in the snapshot are committed, so they match the leader's
+            entries = entries[log.snapshot.index - previous_index :]
+            previous_index = log.snapshot.index
+        elif log.term_at(previous_index) != message.before_term:
+            match = log.last if previous_index > log.last else log.first_of_term(previous_index) - 1
             self.send(sender, Appended(self.term, message.round, match, False), at_once=True)
             return
-        known = 0
-        while known < len(entries) and log.term_at(before + 1 + known) == entries[known].term:
-            known += 1
-        match = before + len(entries)
-        if known < len(entries):
-            self.put(before + 1 + known, entries[known:])
+        existing_count = 0
+        while (
+            existing_count < len(entries)
+            and log.term_at(previous_index + 1 + existing_count) == entries[existing_count].term
+        ):
+            existing_count += 1
+        match = previous_index + len(entries)
+        if existing_count < len(entries):
+            self.put(previous_index + 1 + existing_count, entries[existing_count:])
         self.commit_to(min(message.commit, match))
-        if known < len(entries):
+        if existing_count < len(entries):
             self.send(sender, Appended(self.term, message.round, match, True))
         else:  # a slow disk must not make the leader believe that this node is gone
             self.send(sender, Appended(self.term, message.round, min(match, self.durable), True), at_once=True)
 
     def _take_chunk(self, sender: str, message: SendChunk) -> None:
+        """Buffers a snapshot chunk, and installs the snapshot once it is complete and its checksum matches."""
         if message.index <= self.commit:
             self.send(sender, Appended(self.term, message.round, message.index, True))
             return
@@ -358,36 +371,37 @@ class RaftNode:
         self.commit = snapshot.index
         self.actions.append(Restore(snapshot))
 
-    # ---- for the leader, too ------------------------------------------------------------------------------
+    # ---- shared with the leader ------------------------------------------------------------------------------
 
     def put(self, start: int, entries: Sequence[Entry]) -> None:
-        """Has these entries from ``start`` on."""
+        """Replaces the log from index ``start`` on with these entries, and queues their write."""
         assert start > self.commit, "a committed entry would be truncated"
         self.log.put(start, entries)
         self.write(start, tuple(entries))
 
     def commit_to(self, index: int) -> None:
-        """Notes that all entries up to one are final."""
+        """Advances the commit index, and delivers the newly committed entries."""
         if index > self.commit:
             start = self.commit + 1
             self.commit = index
             self.actions.append(Commit(start, tuple(self.log.entries(start, index + 1))))
 
     def write(self, start: int = 0, entries: tuple[Entry, ...] = (), snapshot: Snapshot | None = None) -> None:
-        """Wants the term, the vote, and perhaps more, to be durable."""
+        """Queues a durable write of the term and the vote, with any given entries or snapshot."""
         self._writes += 1
         self.actions.append(Write(self._writes, self.term, self._vote, start, entries, snapshot))
         self._wanted.append(_Wanted(self._writes, start or self.log.last + 1, self.log.last))
         self.durable = min(self.durable, self._wanted[-1].start - 1)
 
     def send(self, to: str, message: Message, *, at_once: bool = False) -> None:
-        """Sends a message when all is durable that was wanted before; or at once."""
+        """Sends a message once all earlier writes are durable, or immediately with ``at_once``."""
         if self._wanted and not at_once:
             self._waiting.append((self._writes, Send(to, message)))
         else:
             self.actions.append(Send(to, message))
 
     def _take_actions(self) -> list[Action]:
+        """Updates ``due_ns``, then returns the queued actions and clears the queue."""
         self.due_ns = self._election_ns if self._leading is None else self._leading.due_ns
         actions = self.actions
         self.actions = []
