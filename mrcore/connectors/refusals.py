@@ -1,8 +1,9 @@
 """The write-ahead log of the rows that a sink refuses in one epoch; see :meth:`mrcore.EpochRows.refuse`.
 
 A committed epoch is never offered again, so a refusal must be durable before the commit. It becomes a dead letter only
-afterwards, because a later attempt may store the row. If ``commit()`` returns, the refusals of that call count. If only
-the cursor tells of a commit, that may be a late one of any attempt, so the refusals of all attempts count, each once.
+afterwards, because a later attempt may store the row. If ``commit()`` returns, the refusals of that call apply. If only
+the sink's cursor shows a commit, any attempt may have committed late, so the refusals of all attempts apply, once per
+row.
 
 A line of the log is a JSON array with the fields of :class:`_Entry`.
 """
@@ -27,14 +28,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.epoch_rows import EpochRows
 
 TEXT_BYTES = 64 << 10
-"""Of a row in a dead letter."""
+"""The maximum size of a row's text in a dead letter."""
 REASON_CHARACTERS = 2000
 SHOWN_CHARACTERS = 200
-"""Of a row in an error."""
+"""The maximum length of a row's text in an error message."""
 
 
 class Letter(msgspec.Struct, frozen=True):
-    """A refused row as users see it. ``row`` is its number in the epoch, from 1 on."""
+    """The dead letter for a refused row. ``row`` is its one-based number in the epoch."""
 
     sink: str
     row: int
@@ -43,7 +44,7 @@ class Letter(msgspec.Struct, frozen=True):
 
 
 class _Entry(msgspec.Struct, frozen=True, array_like=True):
-    """A refusal by an attempt that began behind ``start`` rows of an epoch with this checksum."""
+    """A logged refusal, with the epoch's checksum and the number of rows that the attempt skipped (``start``)."""
 
     checksum: str
     start: int
@@ -52,17 +53,20 @@ class _Entry(msgspec.Struct, frozen=True, array_like=True):
 
 
 def _entry_of(checksum: str, start: int, letter: Letter) -> _Entry:
+    """Returns the log entry for a refused row, with a CRC-32 of its fields."""
     fields = (checksum, start, letter.sink, letter.row, letter.reason, letter.text)
     return _Entry(checksum, start, letter, zlib.crc32("\0".join(map(str, fields)).encode()))
 
 
 class RefusalLog:
-    """The rows that a sink has refused in an epoch, including those that an earlier process has logged at the path.
+    """The rows that a sink has refused in an epoch, including rows that an earlier process logged at ``path``.
 
     Args:
-        sink, place: the name of the sink, and what the rows are part of, such as ``epoch 7``.
-        objection: gets the numbers of refused rows and of all rows. Returns why ``skip_bad`` forbids that, or ``""``.
-        sync: makes the log durable from an offset on.
+        sink: the name of the sink.
+        place: describes the set of rows in error messages, such as ``epoch 7``.
+        objection: receives the number of refused rows and the total number of rows. Returns the reason why ``skip_bad``
+            forbids that many refusals, or ``""``.
+        sync: makes the log durable from the given offset on.
     """
 
     def __init__(
@@ -73,7 +77,7 @@ class RefusalLog:
         self._place = place
         self._objection = objection
         self._sync = sync
-        self._offsets: dict[int, int] = {}  # of the line of each row
+        self._offsets: dict[int, int] = {}  # the file offset of each refused row's entry, by row number
         self._logged_checksum = ""
         self._size = 0
         self._deferrals = 0
@@ -86,7 +90,7 @@ class RefusalLog:
 
     @contextlib.contextmanager
     def attempt(self, rows: EpochRows) -> Iterator[None]:
-        """Takes the refusals of the call of ``commit()`` in the block."""
+        """Collects the refusals of the ``commit()`` call that runs inside the block."""
         self._start = rows.start
         self._row_count = len(rows)
         self._checksum = rows.checksum
@@ -101,7 +105,7 @@ class RefusalLog:
         self._offsets = {row: self._offsets[row] for row in sorted(self._refused)}
 
     def refuse(self, index: int, reason: str | Exception) -> None:
-        """See :meth:`mrcore.EpochRows.refuse`."""
+        """Logs a refused row, or raises if ``skip_bad`` forbids it; see :meth:`mrcore.EpochRows.refuse`."""
         if not 0 <= index < self._row_count:
             raise UsageError(f"refuse() got index {index}: {shown(self._sink)}: use 0 to {self._row_count - 1}")
         row = self._start + index + 1
@@ -124,7 +128,7 @@ class RefusalLog:
 
     @contextlib.contextmanager
     def deferred(self) -> Iterator[None]:
-        """See :meth:`mrcore.EpochRows.deferred_refusals`."""
+        """Defers syncing the log until the outermost block exits; see :meth:`mrcore.EpochRows.deferred_refusals`."""
         self._deferrals += 1
         try:
             yield
@@ -135,7 +139,7 @@ class RefusalLog:
                 self._synced_size = self._size
 
     def letters(self) -> Iterator[Letter]:
-        """Yields the refused rows in their order."""
+        """Yields the dead letters of the refused rows, in row order."""
         if self._offsets:
             with writing(self.path), open(self.path, "rb") as file:
                 for row in sorted(self._offsets):
@@ -143,6 +147,7 @@ class RefusalLog:
                     yield self._decode(file.readline()).letter
 
     def _load(self) -> None:
+        """Indexes an existing log, truncates an incomplete last line, and syncs the file."""
         with writing(self.path), open(self.path, "r+b") as file:
             for line in file:
                 if line.endswith(b"\n"):  # a torn line was never synced, so no commit relies on it
@@ -151,17 +156,20 @@ class RefusalLog:
         self._sync(self._size)
 
     def _decode(self, line: bytes) -> _Entry:
+        """Parses a line of the log and verifies its CRC-32. Raises CorruptionError if it is invalid."""
         try:
             entry = msgspec.json.decode(line, type=_Entry)
             if entry != _entry_of(entry.checksum, entry.start, entry.letter):
-                raise ValueError("a line differs from its CRC-32")
+                raise ValueError("a line fails its CRC-32 check")
             return entry
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
             remedy = "delete it to continue without its dead letters"
             raise CorruptionError(f"invalid log of refused rows: {shown(self.path)}: {error}: {remedy}") from None
 
     def _index(self, entry: _Entry, size: int) -> None:
-        if entry.checksum != self._logged_checksum:  # a replay has given other rows the earlier numbers
+        """Adds the log's next entry, which takes ``size`` bytes, to the index of offsets."""
+        # A replay produced different rows, so the row numbers after entry.start are stale.
+        if entry.checksum != self._logged_checksum:
             self._offsets = {row: offset for row, offset in self._offsets.items() if row <= entry.start}
             self._logged_checksum = entry.checksum
         self._offsets[entry.letter.row] = self._size
@@ -169,7 +177,11 @@ class RefusalLog:
 
 
 class _RowTexts:
-    """Finds the JSON of rows by index. Ascending indexes take one pass; the first other one starts a copy on disk."""
+    """Looks up the JSON text of an epoch's rows by index.
+
+    Ascending indexes need a single pass. Once a lookup goes back to an earlier block, the rows are copied to a
+    temporary file for random access.
+    """
 
     def __init__(self, rows: EpochRows, folder: bytes) -> None:
         self._rows = rows
@@ -179,13 +191,14 @@ class _RowTexts:
 
     def _rewind(self) -> None:
         self._pieces = self._rows.letter_texts()
-        # The first row and the offset of each piece so far, and of the next one
+        # The first row index and the byte offset of each block read so far, and of the next block.
         self._firsts = [0]
         self._offsets = [0]
         self._lines: list[bytes] = []
-        self._number = -1  # of the piece with these lines
+        self._number = -1  # the block that self._lines came from
 
     def read(self, index: int) -> bytes:
+        """Returns the text of the row with the given index."""
         with writing(self._folder):
             if self._copy is None and index < self._firsts[self._number]:
                 import tempfile

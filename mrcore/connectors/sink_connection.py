@@ -1,4 +1,4 @@
-"""Calls a :class:`mrcore.StreamSink`, for a stream or a batch job: closes it after an outage, and words its errors."""
+"""Wraps the calls to a :class:`mrcore.StreamSink`: closes it after an outage, and adds context to its errors."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ T = TypeVar("T")
 
 
 class SinkConnection:
-    """A sink that is open or closed.
+    """Calls the methods of a sink for a stream or batch job, and tracks whether the sink is open.
 
     Attributes:
-        is_open: False: :meth:`open` must come before any other call.
+        is_open: whether the sink is open. If not, :meth:`open` must precede any other call.
     """
 
     def __init__(self, sink: StreamSink, stream_id: str, context: SinkContext) -> None:
@@ -36,7 +36,7 @@ class SinkConnection:
         """Opens the sink, and returns its cursor.
 
         Raises:
-            UsageError: the sink has returned something else.
+            UsageError: the sink returned neither a valid cursor nor None.
         """
         self._context.check_held()
         self.is_open = True
@@ -51,7 +51,7 @@ class SinkConnection:
         with UserErrors(lambda: f"{where}, in {self.sink.name}"):
             try:
                 return method()
-            except Unavailable as error:  # which may be of a class of the user, and must not be wrapped
+            except Unavailable as error:  # it may be a user's subclass, which UserErrors must not wrap
                 outage = error
         self.abandon()
         raise outage
@@ -64,12 +64,12 @@ class SinkConnection:
                 self.sink.close()
 
     def abandon(self) -> None:
-        """Closes the sink after an error, which one of ``close()`` must not hide."""
+        """Closes the sink after an error, ignoring errors from ``close()`` so that they do not hide the original."""
         with contextlib.suppress(Exception):
             self.close()
 
 
-def _is_cursor(found: object) -> bool:
-    if not isinstance(found, SinkCursor):
+def _is_cursor(value: object) -> bool:
+    if not isinstance(value, SinkCursor):
         return False
-    return isinstance(found.epoch, int) and isinstance(found.checksum, str) and isinstance(found.rows, int | None)
+    return isinstance(value.epoch, int) and isinstance(value.checksum, str) and isinstance(value.rows, int | None)

@@ -1,7 +1,7 @@
 """The public interface of sinks that write to other systems, such as a database or a message broker.
 
-Once the journal of a stream has an epoch, its input is fixed. So exactly-once output needs no two-phase commit: a sink
-stores a cursor together with the rows, and the stream asks for that cursor after a crash or an outage.
+Once an epoch is in a stream's journal, its input is fixed. So exactly-once output needs no two-phase commit: a sink
+stores a cursor together with the rows, and the stream reads that cursor after a crash or an outage.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ class SinkCursor(NamedTuple):
     """The last epoch that a :class:`mrcore.StreamSink` has stored.
 
     Attributes:
-        epoch: its number; 0: none yet.
-        checksum: :attr:`mrcore.EpochRows.checksum` of its rows.
-        rows: None if the sink has the whole epoch. A sink that commits an epoch in several transactions sets it to the
-            number of rows that it has so far, counted from the beginning of the epoch.
+        epoch: the number of the epoch, or 0 if none is stored yet.
+        checksum: the :attr:`mrcore.EpochRows.checksum` of its rows.
+        rows: None if the sink has stored the whole epoch. A sink that commits an epoch in several transactions sets it
+            to the number of rows stored so far, counted from the start of the epoch.
     """
 
     epoch: int
@@ -43,16 +43,16 @@ def _check_nothing() -> None:
 
 
 class SinkContext(NamedTuple):
-    """What :meth:`mrcore.StreamSink.setup` learns about the stream or job.
+    """The information about the stream or job that :meth:`mrcore.StreamSink.setup` receives.
 
     Attributes:
-        columns: of the rows, each with a ``name`` and a ``type``; empty if they are not known.
-        is_updating: whether a row may replace earlier ones, as with ``changes()``, ``early=`` and ``grace=``. Rows of
-            such windows have the further column ``pane``, and those of sessions also ``replaces``.
-        is_batch: whether it is a batch job, whose whole result is epoch 1 of a new stream ID.
+        columns: the columns of the rows, each with a ``name`` and a ``type``; empty if they are not known.
+        is_updating: whether a row may replace earlier rows, as with ``changes()``, ``early=`` and ``grace=``. Rows of
+            such windows have the additional column ``pane``, and rows of sessions also have ``replaces``.
+        is_batch: whether the rows come from a batch job, whose whole result is epoch 1 of a new stream ID.
         check_held: raises if a standby has taken over the state. Call it before anything that would fence the standby.
-        should_give_up: returns whether the stream or job has been told to stop, and waits no longer. A call that waits
-            for a silent server should poll it, and raise :class:`mrcore.Unavailable`.
+        should_give_up: returns whether the stream or job was asked to stop and will wait no longer. A call that waits
+            for an unresponsive server should poll it, and raise :class:`mrcore.Unavailable`.
     """
 
     columns: tuple[Column, ...] = ()
@@ -70,24 +70,24 @@ class StreamSink:
     and its epochs last 250 ms unless ``epoch=`` is given.
 
     A method that raises :class:`mrcore.Unavailable` need not know whether it had an effect: the stream calls
-    :meth:`close` and :meth:`open`, with exponential backoff, and goes on behind the cursor that it then gets. Any other
-    error fails the stream, and the next start repeats the epoch.
+    :meth:`close` and :meth:`open`, with exponential backoff, and resumes after the cursor that :meth:`open` returns.
+    Any other error fails the stream, and the next start repeats the epoch.
 
-    The stream refuses a cursor that is ahead of its journal (an old copy of the state), older than its checkpoint (a
-    restored database), or has another checksum. :class:`mrcore.testing.SinkContract` tests an implementation.
+    The stream rejects a cursor that is ahead of its journal (an old copy of the state), is older than its checkpoint (a
+    restored database), or has a different checksum. :class:`mrcore.testing.SinkContract` tests an implementation.
 
     Attributes:
-        name: says which destination this is, in errors and in the state. A stream resumes only with the same name, so
-            leave out passwords and settings that may change.
+        name: identifies the destination in errors and in the state. A stream resumes only with the same name, so leave
+            out passwords and settings that may change.
         format: how workers stage the rows: ``csv``, ``jsonl`` or ``arrow``. :class:`mrcore.EpochRows` offers all
-            forms, but this one costs no conversion. ``csv`` is also the fastest for dicts, but cannot tell ``"1"``
-            from ``1`` in a column of type ``json``. ``jsonl`` has null for NaN.
+            formats, but this format needs no conversion. ``csv`` is also the fastest for dicts, but cannot distinguish
+            ``"1"`` from ``1`` in a column of type ``json``. ``jsonl`` writes NaN as null.
         cursor_kind: ``durable``: the destination keeps the cursor as long as the rows. ``expiring``: it may drop the
             cursor, so the state keeps a copy; the sink must implement :meth:`store_cursor`. ``none``: :meth:`open`
             returns None, and delivery is at-least-once, as with :class:`mrcore.ForEachEpoch`.
         refresh_seconds: how long an expiring cursor may stay unwritten before :meth:`store_cursor` renews it.
-        destination_id: :meth:`open` may set it to a text that changes when the destination is deleted and created
-            again. The state keeps it, and the stream refuses another one. A durable cursor needs none.
+        destination_id: :meth:`open` may set it to a string that changes when the destination is deleted and recreated.
+            The state stores it, and the stream rejects a different ID. A durable cursor does not need it.
         commit_group: sinks of different groups commit an epoch at the same time, in different threads. Set it, at the
             latest in :meth:`open`, to a name for the server or connection. By default, the sink commits alone.
 
@@ -135,7 +135,7 @@ class StreamSink:
     commit_group: str = ""
 
     def setup(self, context: SinkContext) -> None:
-        """Receives the columns and other facts, once per run and before :meth:`open`. By default it does nothing."""
+        """Receives the columns and other context, once per run and before :meth:`open`. By default it does nothing."""
 
     def open(self, stream_id: str) -> SinkCursor | None:
         """Connects, and returns the stored cursor; None if there is none. It is called before any input is read.
@@ -153,18 +153,19 @@ class StreamSink:
         """Stores the rows and the cursor ``SinkCursor(epoch, rows.checksum)`` in one transaction.
 
         Args:
-            epoch: increases from call to call, with gaps: epochs without rows are skipped.
-            previous: the epoch of the stored cursor; 0 if there is none. If the destination has another one, store
-                nothing and raise :class:`mrcore.Unavailable`. It equals ``epoch`` if a part of that is stored already.
-            rows: valid until the call returns. To leave one out, call :meth:`mrcore.EpochRows.refuse` first.
+            epoch: the number of the epoch. It increases from call to call, with gaps: epochs without rows are skipped.
+            previous: the epoch of the stored cursor, or 0 if there is none. If the destination has a different epoch,
+                store nothing and raise :class:`mrcore.Unavailable`. It equals ``epoch`` if part of this epoch is
+                already stored.
+            rows: the rows, valid until the call returns. To omit a row, call :meth:`mrcore.EpochRows.refuse` first.
         """
         raise NotImplementedError(f"{type(self).__name__} must implement commit()")
 
     def store_cursor(self, cursor: SinkCursor) -> None:
         """Stores an expiring cursor without any rows.
 
-        It is called when :meth:`open` has found none, which includes the first start, and from a background thread
-        whenever nothing was stored for ``refresh_seconds``.
+        It is called when :meth:`open` has found no cursor, as on the first start, and from a background thread whenever
+        nothing was stored for ``refresh_seconds``.
         """
         raise NotImplementedError(f"{type(self).__name__} has an expiring cursor, so it must implement store_cursor()")
 
@@ -172,7 +173,7 @@ class StreamSink:
         """Removes the cursor of a batch job that has committed its result. By default it does nothing."""
 
     def close(self) -> None:
-        """Disconnects. It follows each :meth:`open`, also one that has failed. By default it does nothing."""
+        """Disconnects. It is called after every :meth:`open`, even if that failed. By default it does nothing."""
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name}>"
@@ -182,13 +183,13 @@ def check_sink(sink: Any) -> None:
     """Checks the attributes of a sink.
 
     Raises:
-        UsageError: one is invalid.
+        UsageError: an attribute is invalid.
     """
     from mrcore.errors import UsageError
 
     kind = type(sink).__name__
     if not isinstance(sink.name, str) or not sink.name:
-        raise UsageError(f"{kind}.name is {sink.name!r}: set it to a text that identifies the destination")
+        raise UsageError(f"{kind}.name is {sink.name!r}: set it to a string that identifies the destination")
     if sink.format not in ("csv", "jsonl", "arrow"):
         raise UsageError(f"{kind}.format is {sink.format!r}: use 'csv', 'jsonl' or 'arrow'")
     if sink.cursor_kind not in ("durable", "expiring", "none"):

@@ -1,4 +1,4 @@
-"""What a :class:`mrcore.StreamSource` hands to a stream: its partitions, its reader, and their messages."""
+"""The types that a :class:`mrcore.StreamSource` returns to a stream: partitions, readers and messages."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ if TYPE_CHECKING:
 
 
 class SourcePartition(NamedTuple):
-    """A partition of a :class:`mrcore.StreamSource`, as it is now.
+    """The current state of a partition of a :class:`mrcore.StreamSource`.
 
     Attributes:
-        name: the same in every run.
-        first: the offset of the oldest message that it still has; ``end`` if it has none.
+        name: the name of the partition, which must be the same in every run.
+        first: the offset of the oldest retained message, or ``end`` if the partition is empty.
         end: the offset that the next message will get.
-        start: where a new stream begins; None: at ``first``. A partition that appears later is read from ``first``.
-        log_id: changes if the log is deleted and created again, so that its offsets mean other messages.
+        start: the offset at which a new stream starts; None means ``first``. A partition that appears later is read
+            from ``first``.
+        log_id: an ID that changes if the log is deleted and recreated, so that its offsets refer to different messages.
     """
 
     name: str
@@ -32,11 +33,11 @@ class Messages(NamedTuple):
     """Consecutive messages of one partition, from a :class:`mrcore.SourceReader`.
 
     Attributes:
-        values: their bytes. None is a tombstone, which is skipped and counted.
-        offsets: one for each, increasing; there may be gaps.
-        next_offset: where reading goes on. Without any values, this only passes over a gap.
+        values: the bytes of each message. None is a tombstone, which is skipped and counted.
+        offsets: the offset of each message, increasing; there may be gaps.
+        next_offset: the offset at which reading continues. With no values, it only skips a gap.
         metadata: for each of the source's ``metadata_columns``, a value for each message.
-        is_last: whether the partition is known to have nothing behind them now.
+        is_last: whether the partition is known to have no later messages at the moment.
     """
 
     values: Sequence[bytes | None]
@@ -47,11 +48,11 @@ class Messages(NamedTuple):
 
     def part(self, start: int, stop: int) -> Messages:
         """Returns the messages in a range of indexes."""
-        is_rest = stop >= len(self.values)
-        next_offset = self.next_offset if is_rest else self.offsets[stop]
+        reaches_end = stop >= len(self.values)
+        next_offset = self.next_offset if reaches_end else self.offsets[stop]
         metadata = {name: column[start:stop] for name, column in self.metadata.items()}
         return Messages(
-            self.values[start:stop], self.offsets[start:stop], next_offset, metadata, is_rest and self.is_last
+            self.values[start:stop], self.offsets[start:stop], next_offset, metadata, reaches_end and self.is_last
         )
 
 
@@ -64,7 +65,7 @@ class ReadStatus(enum.Enum):
 
 
 class SourceReader:
-    """Reads the partitions of a :class:`mrcore.StreamSource` that one worker has. All calls come from one thread."""
+    """Reads one worker's partitions of a :class:`mrcore.StreamSource`. All calls come from one thread."""
 
     PENDING: Final = ReadStatus.PENDING
     AT_END: Final = ReadStatus.AT_END
@@ -75,15 +76,15 @@ class SourceReader:
         raise NotImplementedError
 
     def read(self, partition: str) -> Messages | ReadStatus:
-        """Returns the next messages of a partition, about a megabyte at most. It should not wait for any.
+        """Returns the next messages of a partition, about a megabyte at most. It should not block.
 
         Returns:
-            Messages, or why there are none. ``PENDING``: there may be some, but they have not arrived. ``AT_END``:
-            the server has confirmed that there are none; only this lets a partition become idle. ``OUT_OF_RANGE``: the
-            offset is not between the partition's ``first`` and ``end``.
+            The messages, or the reason why there are none. ``PENDING``: messages may exist, but have not arrived.
+            ``AT_END``: the server has confirmed that there are none; only this lets a partition become idle.
+            ``OUT_OF_RANGE``: the offset is not between the partition's ``first`` and ``end``.
 
         Raises:
-            Unavailable: the call is to be repeated, as after ``PENDING``.
+            Unavailable: the caller should retry, as after ``PENDING``.
         """
         raise NotImplementedError
 

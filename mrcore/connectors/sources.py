@@ -1,7 +1,7 @@
-"""The interface of the sources of streams.
+"""The public interface of stream sources.
 
-A source is a set of partitions, each a log of messages with increasing offsets that can be read again. That is all
-that exactly-once processing needs of it: the stream's journal has the offsets of each epoch.
+A source is a set of partitions, each a replayable log of messages with increasing offsets. Exactly-once processing
+needs nothing else from it, because the stream's journal records the offsets of each epoch.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class StreamSource:
-    """The base class of sources, which :func:`mrcore.read_source` makes a dataset of.
+    """The base class of sources. :func:`mrcore.read_source` creates a dataset from a source.
 
     A subclass sets ``name``, and implements :meth:`partitions` and :meth:`open_reader`. It must be picklable, since
     each worker process gets a copy. ``mr.testing.SourceContract`` tests it.
@@ -67,15 +67,15 @@ class StreamSource:
         """Returns all partitions. A stream calls this when it starts, and then each second in a background thread.
 
         Raises:
-            Unavailable: the call is to be repeated.
+            Unavailable: the caller should retry.
         """
         raise NotImplementedError
 
     def open_reader(self, memory: int) -> SourceReader:
-        """Returns a reader without partitions.
+        """Returns a new reader with no partitions assigned.
 
         Args:
-            memory: bytes that it may hold, prefetched messages included.
+            memory: the reader's memory budget in bytes, including prefetched messages.
         """
         raise NotImplementedError
 
@@ -90,26 +90,29 @@ class StreamSource:
         """
 
     def close(self) -> None:
-        """Ends the connections that :meth:`partitions` and :meth:`checkpointed` use. Later calls may reopen them."""
+        """Closes the connections of :meth:`partitions` and :meth:`checkpointed`. Later calls may reopen them."""
 
     @property
     def prefix(self) -> str:
-        """What precedes the names of its partitions in the stream's state and status."""
+        """The prefix of this source's partition names in the stream's state and status."""
         return f"source://{self.name}/"
 
     @property
     def inputs(self) -> Sequence[str]:
-        """The URLs of what it reads. With ``prefix``, each partition's name is one of these, or lies below one."""
+        """The URLs that the source reads. Each partition's name, with ``prefix``, equals or lies below one of them."""
         return (f"source://{self.name}",)
 
     def open_enumerator(self, place: EnumeratorPlace) -> PartitionEnumerator:
-        """Returns what finds the partitions. A source without offsets overrides this and :meth:`open_partitions`."""
+        """Returns the enumerator that discovers the partitions.
+
+        A source without offsets overrides this method and :meth:`open_partitions`.
+        """
         from mrcore.connectors.messages.enumerator import MessageEnumerator
 
         return MessageEnumerator(self, place)
 
     def open_partitions(self, place: WorkerPlace) -> PartitionOpener:
-        """Returns what reads the rows of the partitions in one worker."""
+        """Returns the opener with which one worker reads the rows of its partitions."""
         from mrcore.connectors.messages.partition import MessagePartitions
 
         return MessagePartitions(self, place)

@@ -1,4 +1,4 @@
-"""The partitions that were found and have not ended, and the files that they read."""
+"""Tracks the file partitions that have been discovered and have not ended, and the files that they read."""
 
 from __future__ import annotations
 
@@ -24,35 +24,37 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.delegation import RemoteLineage
 
 Begun = tuple[Place, Key | None, Key]
-"""A partition that has opened a file: its place, the folder in which it was found, and what its file is known by."""
+"""A partition that has opened a file: its input number and path, its directory's key, and its file's key."""
 
 
 class Partition(msgspec.Struct):
     """A partition that has not ended."""
 
-    lineage: Lineage | RemoteLineage  # the second one if another process reads it
+    lineage: Lineage | RemoteLineage  # a RemoteLineage if another process reads the partition
     place: Place
-    folder: Key | None  # None: the user named the file itself
-    found: Key | None = None  # the file for which it was made
-    key: Key | None = None  # of its present file; None: it has not opened any
+    folder: Key | None  # None if the user named the file directly
+    found: Key | None = None  # the key of the file for which the partition was created
+    key: Key | None = None  # the key of its current file, or None if it has not opened a file
     watch: int = -1
-    is_continued: bool = False  # whether it goes on behind a position
+    is_continued: bool = False  # whether it resumes from an earlier position
 
 
 class AtWork:
-    """Keeps account of partitions, as their lineages ask for it (:class:`mrcore.connectors.files.lineage.Files`).
+    """Tracks the active file partitions. Implements :class:`mrcore.connectors.files.lineage.Files` for their readers.
 
     Attributes:
-        partitions: by the path at which each was found.
-        ended: where the files that the user named have ended, by the same, until somebody reads on there.
-        decompressors: of the files that are compressed.
-        descriptors, writers: of all files.
-        renamed: the logs that lineages have left.
-        emptied, lost: how often somebody has emptied or replaced a file, and how often something was gone before it was
-            read.
-        wants_snapshot: whether rows that were read may be in no file any more, so that a replay would fail.
-        has_early_end: whether another process has read a partition to its end since the last look at all files, and had
-            not heard then that this is the last one.
+        partitions: the active partitions, by the path at which each was found.
+        ended: the end positions of files that the user named directly, by path, until reading resumes there.
+        decompressors: the pool of decompressors for compressed files.
+        descriptors: the pool of file descriptors.
+        writers: detects whether a file is open for writing.
+        renamed: the renamed logs whose readers have moved on to a newer file.
+        emptied: how many times a file was truncated or replaced.
+        lost: how many times data disappeared before it was read.
+        wants_snapshot: whether a checkpoint is needed, because rows that were read may no longer be in any file and a
+            replay would fail.
+        has_early_end: whether, since the last scan, another process finished a partition before it was notified that
+            all partitions are to end.
     """
 
     def __init__(
@@ -70,22 +72,30 @@ class AtWork:
         self.renamed = RenamedLogs(self.writers, self.descriptors, olddirs)
         self._known = known
         self._wake_up = wake_up
-        self._doubted: set[bytes] = set()  # logs
+        self._doubted: set[bytes] = set()  # logs for which a skipped copy was already reported
 
     def begun(self) -> list[Begun]:
         """Returns the partitions that have opened a file."""
-        return sorted((each.place, each.folder, each.key) for each in self.partitions.values() if each.key is not None)
+        return sorted(
+            (partition.place, partition.folder, partition.key)
+            for partition in self.partitions.values()
+            if partition.key is not None
+        )
 
     def is_free(self, lineage: Lineage | RemoteLineage, status: FileStatus) -> bool:
-        """Whether a file may come next in a lineage."""
-        known = self._known.find(status.key)
-        if status.key in self.renamed or (known is not None and known.is_still(status)):
+        """Whether a reader may open a file next: no other reader has it, and its current content is not yet read."""
+        finished = self._known.find(status.key)
+        if status.key in self.renamed or (finished is not None and finished.is_still(status)):
             return False
         key = status.key
-        return all(each.lineage is lineage for each in self.partitions.values() if (each.key or each.found) == key)
+        return all(
+            partition.lineage is lineage
+            for partition in self.partitions.values()
+            if (partition.key or partition.found) == key
+        )
 
     def take(self, lineage: Lineage | RemoteLineage) -> None:
-        """Takes note that a lineage has opened a file."""
+        """Records that a partition's reader has opened a file, and watches that file for changes."""
         partition = self.partitions[lineage.origin]
         partition.key = lineage.key
         self.ended.pop(lineage.origin, None)
@@ -94,34 +104,35 @@ class AtWork:
         partition.watch = self._wake_up.watch_file(lineage.fd)
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
-        """Returns what is known about the writers of the file of a lineage."""
+        """Returns whether a process has the reader's current file open for writing, as far as is known."""
         return self.writers.of(lineage.fd, device, self._wake_up.was_closed(self.partitions[lineage.origin].watch))
 
     def leave(self, lineage: Lineage | RemoteLineage, position: Position, handle: bytes) -> None:
-        """Takes note that a lineage has left a renamed file for a newer one."""
+        """Starts watching a renamed log for late writes, after its reader has moved on to a newer file."""
         self.renamed.add(lineage.origin, position, handle)
-        if (known := self._known.find(position.file.key)) is not None and known.position.number >= 0:
-            self.renamed.advance(known.position)  # in a replay, the partition of its later rows may have been first
+        if (finished := self._known.find(position.file.key)) is not None and finished.position.number >= 0:
+            # A replay may already have read the file's later rows in another partition.
+            self.renamed.advance(finished.position)
         self.wants_snapshot |= not handle or (status := status_of(handle)) is None or not status.links
 
     def complete(self, lineage: Lineage | RemoteLineage, position: Position, changed_ns: int) -> None:
-        """Takes note that a lineage has read a file to its end."""
+        """Records that a partition's reader has read a file to its end."""
         partition = self.partitions[lineage.origin]
         place = None if partition.folder is None else partition.place
         position = with_log(position, name_of(lineage.origin), self.renamed.position_of(lineage.origin))
         position = self.renamed.advance(position)
-        if place is not None and not os.path.islink(place[1]):  # a new file at this path goes on behind it
+        if place is not None and not os.path.islink(place[1]):  # a new file at this path is treated as its successor
             position = msgspec.structs.replace(position, path=place[1])
         self._known.add(Finished(position, place, partition.folder, changed_ns))
 
     def empty(self, position: Position) -> None:
-        """Takes note that somebody has emptied or replaced a file behind a position."""
+        """Records that another process truncated or replaced a file after it was read up to the given position."""
         self._known.emptied.append(position)
         self.emptied = self.emptied + 1
         self.wants_snapshot = True
 
     def doubt(self, lineage: Lineage | RemoteLineage, path: bytes) -> None:
-        """Says that a rotated file is left out as a copy; once for each log."""
+        """Warns, once per log, that a rotated file was skipped because it appears to be a copy."""
         self.wants_snapshot = True  # a replay after the next rotation might decide otherwise
         if lineage.origin not in self._doubted:
             self._doubted.add(lineage.origin)
@@ -131,15 +142,15 @@ class AtWork:
             )
 
     def lose(self) -> None:
-        """Takes note that something was gone before it was read."""
+        """Records that data disappeared before it was read."""
         self.lost += 1
 
     def replace(self, position: Position) -> None:
-        """Takes note that a copy is read in the place of a file. No other copy is behind its position."""
+        """Records that reading continues in a copy of a file, so that no other copy is read from the same position."""
         self._known.forget(position)
 
     def end(self, lineage: Lineage | RemoteLineage) -> None:
-        """Forgets a lineage to which nothing comes any more."""
+        """Removes a partition that has ended. If the user named its file directly, saves the end position."""
         partition = self.partitions.pop(lineage.origin)
         self._wake_up.end_watch(partition.watch)
         position = lineage.position(0)

@@ -1,7 +1,7 @@
-"""Translates what a journal knows of followed files when inputs are added, removed or spelled differently.
+"""Rewrites a journal's state of followed files when inputs are added, removed or spelled differently.
 
-Partitions are named by their paths, and files are ordered by the number of the input that found them. Files themselves
-are known by their inodes, so nothing is read again.
+Partitions are named by their paths, and files are ordered by the number of the input that found them, so both must be
+translated. The files themselves are identified by inode, so nothing is read again.
 """
 
 from __future__ import annotations
@@ -35,42 +35,43 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import PartitionCut, Record
 
 
-def includes(given: bytes, path: bytes) -> bool:
-    """Whether a file, folder or pattern is the same as another one or lies in it, judged by their names."""
-    parts = given.rstrip(b"/").split(b"/")
+def includes(input_path: bytes, path: bytes) -> bool:
+    """Whether ``path`` equals or lies within a file, directory or pattern, judging by the names alone."""
+    parts = input_path.rstrip(b"/").split(b"/")
     names = path.split(b"/")
     if names[: len(parts)] == parts:
         return True
     if b"**" in parts:
-        return fnmatch.fnmatchcase(path, given.replace(b"/**/", b"/*"))
-    return glob.has_magic(given) and len(names) >= len(parts) and all(map(fnmatch.fnmatchcase, names, parts))
+        return fnmatch.fnmatchcase(path, input_path.replace(b"/**/", b"/*"))
+    return glob.has_magic(input_path) and len(names) >= len(parts) and all(map(fnmatch.fnmatchcase, names, parts))
 
 
 def shared_file(removed: bytes, others: Sequence[bytes]) -> bytes | None:
-    """Returns a file of an input that one of the others names, too; None if there is none."""
+    """Returns a file of the removed input that one of the other inputs also includes, or None."""
     files = dict(_files_of(removed))
     return next((files[key] for path in others for key, _ in _files_of(path) if key in files), None)
 
 
 def _files_of(path: bytes) -> Iterator[tuple[tuple[int, int], bytes]]:
+    """Yields the key and the path of each file that an input includes; nothing if it cannot be listed."""
     with contextlib.suppress(InputError):
-        found = list_files(path, Skipping(copied_paths((), all_files=True)), is_bounded=False) if _is_set(path) else []
-        found += [(path, status)] if (status := status_of(path)) is not None and status.is_regular else []
-        yield from [(status.key, file) for file, status in found]
+        files = list_files(path, Skipping(copied_paths((), all_files=True)), is_bounded=False) if _is_set(path) else []
+        files += [(path, status)] if (status := status_of(path)) is not None and status.is_regular else []
+        yield from [(status.key, file) for file, status in files]
 
 
 def _is_set(path: bytes) -> bool:
-    """Whether an input is a folder or a pattern."""
+    """Whether an input is a directory or a pattern."""
     return os.path.isdir(path) or (glob.has_magic(path) and not os.path.lexists(path))
 
 
 def with_inputs(records: Sequence[Record], before: Sequence[bytes], now: Mapping[int, bytes]) -> list[Record]:
-    """Returns the records of a journal for other inputs.
+    """Returns the records of a journal, rewritten for a changed list of inputs.
 
     Args:
-        before: the inputs with which they were written.
-        now: the inputs from now on, in their order, each by its number among the old ones. Higher numbers are new
-            inputs. Missing ones are removed, with their partitions; then no epoch may follow the snapshot.
+        before: the inputs with which the records were written.
+        now: the new inputs in order, each keyed by its index in ``before``. Higher keys are added inputs. Inputs whose
+            index is missing are removed with their partitions; in that case no epoch may follow the checkpoint.
     """
     if not records or dict(enumerate(before)) == now:
         return list(records)
@@ -86,14 +87,14 @@ def with_inputs(records: Sequence[Record], before: Sequence[bytes], now: Mapping
 
 
 class _Change:
-    """One change of the inputs; the arguments are those of :func:`with_inputs`."""
+    """Translates paths and input numbers from the old inputs to the new. See :func:`with_inputs` for the arguments."""
 
     def __init__(self, before: Sequence[bytes], now: Mapping[int, bytes]) -> None:
         self._before = before
         self._now = now
 
     def state(self, state: _State) -> _State:
-        """Returns what the source knows, for the new inputs."""
+        """Returns the saved state of the file source, translated to the new inputs."""
         memory = _with_positions(state.memory, self._position)
         mark = memory.mark
         mark.inputs = self._number(min(mark.inputs, len(self._before)))
@@ -106,50 +107,55 @@ class _Change:
         return replace(state, paths=paths, memory=memory, begun=begun, ended=ended, renamed=renamed)
 
     def cuts(self, cuts: Sequence[PartitionCut]) -> tuple[PartitionCut, ...]:
-        """Returns the cuts of the partitions that stay."""
-        made = []
+        """Returns the journal positions of the partitions that remain, with their new names and paths."""
+        new_cuts = []
         for cut in cuts:
             if (name := self._path(cut.name.encode(), lambda path: name_of(path).encode())) is not None:
                 position = _with_positions(position_of(cut), self._position)
                 encoded = msgspec.msgpack.encode(position) if cut.position else b""
-                made.append(replace(cut, name=name.decode(), position=encoded))
-        return tuple(made)
+                new_cuts.append(replace(cut, name=name.decode(), position=encoded))
+        return tuple(new_cuts)
 
     def read_already(self, state: _State, current: Sequence[Position]) -> Iterator[tuple[bytes, Position]]:
-        """Yields where new inputs begin that name a file which was read under another name, as a rotated log is."""
-        known = {end.file.key: end for end in (*state.memory.last, *state.memory.rotated)}
-        old = [path for number, path in self._now.items() if number < len(self._before)]
-        for path in list(self._now.values())[len(old) :]:
-            if (status := status_of(path)) is None or any(includes(one, path) for one in old):
+        """Yields the path and start position of each added input that was already read under another name.
+
+        A rotated log is an example.
+        """
+        ends_by_key = {end.file.key: end for end in (*state.memory.last, *state.memory.rotated)}
+        retained_inputs = [path for number, path in self._now.items() if number < len(self._before)]
+        for path in list(self._now.values())[len(retained_inputs) :]:
+            if (status := status_of(path)) is None or any(includes(input_path, path) for input_path in retained_inputs):
                 continue
-            if status.key in known:
-                yield path, replace(known[status.key], path=path)
+            if status.key in ends_by_key:
+                yield path, replace(ends_by_key[status.key], path=path)
             elif any(position.file.key == status.key for position in current):  # its partition reads the rest
                 yield path, end_of(path, status)
 
     def _number(self, number: int) -> int:
-        return sum([kept < number for kept in self._now])
+        """Returns the new index of an input, given its old index."""
+        return sum([old_number < number for old_number in self._now])
 
     def _place(self, place: Place) -> Place | None:
+        """Translates an (input number, path) pair to the new inputs. Returns None if its input was removed."""
         number, path = place
         if log_of(path) is not None:
-            return (0, now) if (now := self._path(path)) is not None else None
+            return (0, new_path) if (new_path := self._path(path)) is not None else None
         if number not in self._now:
             return None
         return self._number(number), _moved(path, self._before[number], self._now[number])
 
     def _path(self, path: bytes, spell: Callable[[bytes], bytes] = bytes) -> bytes | None:
-        """Returns how the first input that includes a path spells it from now on; None if that is removed."""
+        """Returns a path as spelled under the new inputs, or None if the first input that included it was removed."""
         if (log := log_of(path)) is not None:
-            return (now := self._path(log, spell)) and now + path[len(log) :]
-        owners = [number for number, given in enumerate(self._before) if includes(spell(given), path)]
+            return (new_log := self._path(log, spell)) and new_log + path[len(log) :]
+        owners = [number for number, old_input in enumerate(self._before) if includes(spell(old_input), path)]
         if not owners:
             return path
         number = owners[0]
         return _moved(path, spell(self._before[number]), spell(self._now[number])) if number in self._now else None
 
     def _position(self, position: Position) -> Position:
-        """Returns a position with its new path. A rotated file lies beside the input that it belonged to."""
+        """Returns a position with its new path. A rotated file moves with the input in the same directory."""
         path = self._path(position.path) or position.path
         for number, old in enumerate(self._before):
             folder = os.path.dirname(path)
@@ -159,8 +165,9 @@ class _Change:
 
 
 def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
-    """Returns a path of one input as another spelling of that input has it."""
-    while old != new and os.path.basename(old) == os.path.basename(new) and path != old:  # such as a pattern
+    """Returns ``path`` with the prefix from an input's old spelling replaced by the prefix from its new spelling."""
+    # Strip common trailing components, such as a pattern.
+    while old != new and os.path.basename(old) == os.path.basename(new) and path != old:
         old = os.path.dirname(old)
         new = os.path.dirname(new)
     old = old.rstrip(b"/")
@@ -169,23 +176,23 @@ def _moved(path: bytes, old: bytes, new: bytes) -> bytes:
 
 
 def position_of(cut: PartitionCut) -> Position | None:
-    """Returns how far a partition was read; None if it has no file yet, or is one of messages."""
+    """Returns the file position in a journal entry, or None if the partition has no file yet or reads messages."""
     if not cut.position or offset_position(cut.position) is not None:
         return None
-    found: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None)
-    return found
+    position: Position | None = msgspec.msgpack.decode(cut.position, type=Position | None)
+    return position
 
 
 def _with_positions(value: Any, change: Callable[[Position], Position]) -> Any:
-    """Returns a copy of structs and sequences in which each position is changed."""
+    """Returns a copy of nested structs and sequences, with ``change`` applied to every position in them."""
     if isinstance(value, list | tuple):
-        return type(value)([_with_positions(one, change) for one in value])
+        return type(value)([_with_positions(item, change) for item in value])
     if not isinstance(value, msgspec.Struct):
         return value
-    made = type(value)(*[_with_positions(one, change) for one in msgspec.structs.astuple(value)])
-    return change(made) if isinstance(made, Position) else made
+    copy = type(value)(*[_with_positions(field, change) for field in msgspec.structs.astuple(value)])
+    return change(copy) if isinstance(copy, Position) else copy
 
 
 def _check_of(paths: Sequence[bytes]) -> int:
-    """Returns the checksum by which the state of followed files knows its inputs."""
+    """Returns the checksum that identifies a list of inputs in the saved state of followed files."""
     return xxh3_64_intdigest(b"\0".join(paths))

@@ -1,7 +1,7 @@
-"""Keeps a stream of the service from following a link out of the folders that it may read.
+"""Prevents a stream that the service runs from following a symbolic link out of the allowed directories.
 
-A followed folder can gain a link at any time, so each file is judged when it is open. The rule is in the environment,
-because the processes of workers need it too.
+A link can appear in a followed directory at any time, so each file is checked after it is opened. The rule is stored in
+an environment variable, because worker processes need it too.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ _VARIABLE = "MRCORE_LINKS_WITHIN"
 
 
 def confine_links(roots: Sequence[str], forbidden: str) -> None:
-    """Lets this process and its children follow only links that end under a root, and not in the forbidden folder."""
+    """Restricts this process and its children to links that resolve under ``roots`` and outside ``forbidden``."""
     os.environ[_VARIABLE] = json.dumps([forbidden, *roots])
 
 
 def is_allowed(folder: bytes) -> bool:
-    """Whether a folder that the user has not named may be searched for rotated files."""
+    """Whether a directory that the user has not named may be searched for rotated files."""
     if not (rule := os.environ.get(_VARIABLE)):
         return True
     forbidden, *roots = _folders_of(rule)
@@ -33,19 +33,22 @@ def is_allowed(folder: bytes) -> bool:
 
 
 def _folders_of(rule: str) -> list[bytes]:
-    return [os.fsencode(one).rstrip(b"/") + b"/" for one in json.loads(rule)]
+    """Parses the JSON list of the forbidden and the allowed directories into paths with a trailing slash."""
+    return [os.fsencode(path).rstrip(b"/") + b"/" for path in json.loads(rule)]
 
 
 def check_link(path: bytes, fd: int) -> None:
-    """Checks a file that was opened by this path. Code of the user may name a file elsewhere, if it names no link.
+    """Checks that the file opened through ``path`` does not escape the allowed directories by a symbolic link.
+
+    User code may name a file outside these directories if its path contains no link.
 
     Raises:
-        InputError: it is not allowed.
+        InputError: the link leads outside them, or the file is in the forbidden directory.
     """
     if rule := os.environ.get(_VARIABLE):
         forbidden, *roots = _folders_of(rule)
-        real = os.readlink(b"/proc/self/fd/%d" % fd)
-        is_within = real.startswith(tuple(roots)) or real == os.path.abspath(path)
-        if real.startswith(forbidden) or not is_within:
-            why = "it resolves outside the folders that the service allows"
-            raise InputError(f"not allowed: {shown(path)}: {why}: remove it, and start the stream again")
+        real_path = os.readlink(b"/proc/self/fd/%d" % fd)
+        is_within = real_path.startswith(tuple(roots)) or real_path == os.path.abspath(path)
+        if real_path.startswith(forbidden) or not is_within:
+            reason = "it resolves outside the folders that the service allows"
+            raise InputError(f"not allowed: {shown(path)}: {reason}: remove it, and start the stream again")
