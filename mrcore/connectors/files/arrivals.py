@@ -293,7 +293,12 @@ class Arrivals:
         with opened(listed.place[1]) as file:
             writer = Writer.NONE if file is None else self._at_work.writers.of(file.fd, file.file.device)
         is_unfinished = writer is Writer.UNKNOWN and any(rotated.is_unfinished for _, rotated in originals)
-        min_idle_s = LONG_AGO_S if is_unfinished else 0.0 if is_hurried else self._rules.settle_s
+        if is_unfinished:
+            min_idle_s = LONG_AGO_S
+        elif is_hurried:
+            min_idle_s = 0.0
+        else:
+            min_idle_s = self._rules.settle_s
         is_growing = writer is Writer.OPEN or idle_for_s < min_idle_s
         if is_growing and any(rotated.is_packed for _, rotated in originals):
             return None
