@@ -1,4 +1,4 @@
-"""What a stream had read when an epoch ended, so that a batch job can read the same rows."""
+"""The source offsets of a stream at the end of an epoch (a *cut*), with which a batch job reads the same rows."""
 
 from __future__ import annotations
 
@@ -26,21 +26,23 @@ if TYPE_CHECKING:
 
 
 class Cut(msgspec.Struct, frozen=True, array_like=True):
-    """The end of an epoch of a stream; :meth:`mrcore.Dataset.upto` takes it.
+    """How far a stream had read its input when an epoch ended; pass it to :meth:`mrcore.Dataset.upto`.
 
     Attributes:
-        epoch: its number. The rows of this epoch and of those before it come from the input up to the cut.
+        epoch: the number of the epoch. The rows of this and all earlier epochs come from the input up to the cut.
         files: how far each file was read.
-        watermark: the windows up to this time had closed, in microseconds since 1970.
-        stream: its id, if it has an end :class:`mrcore.View`.
-        views: the folders in which these ends have begun a generation.
-        time: by the wall clock, in microseconds since 1970; None: the stream did not compare times of rows with it.
-        future: the rows of these files that the stream has taken as future-dated.
+        watermark: the time up to which windows had closed, in microseconds since 1970.
+        stream: the ID of the stream, if it has a :class:`mrcore.View` sink.
+        views: the directories in which those sinks have started a new generation of files.
+        time: the wall-clock time in microseconds since 1970, or None if the stream did not compare event times with the
+            clock.
+        future: the rows of these files that the stream treated as future-dated.
         skipped: how many bad rows the stream had skipped.
-        close_delay: that of the stream's sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`. The encoded cuts of
-            releases up to 0.10.0 lack it.
-        sources: if the stream has several: the absolute paths of each, and how many of the files are its.
-        messages: the offsets that were read of each source of messages. Releases up to 0.10.0 lack it too.
+        close_delay: the close delay of the stream's sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`. Cuts
+            encoded by releases up to 0.10.0 lack it.
+        sources: for a stream with several sources, the absolute paths of each source and its number of entries in
+            ``files``.
+        messages: the offsets read from each source of messages. Releases up to 0.10.0 lack it too.
     """
 
     epoch: int
@@ -59,40 +61,43 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         """Returns the cut of the source that follows these paths.
 
         Raises:
-            UsageError: the stream has none.
+            UsageError: the stream has no such source.
         """
         if messages_of(paths) is not None:
             return self._of_messages(tuple(map(os.fsdecode, paths)))
-        wanted = [os.path.realpath(os.fsencode(path)) for path in paths]
+        real_paths = [os.path.realpath(os.fsencode(path)) for path in paths]
         start = 0
-        for followed, count in self.sources:
-            if set(wanted) <= set(map(os.path.realpath, followed)):
+        for source_paths, count in self.sources:
+            if set(real_paths) <= set(map(os.path.realpath, source_paths)):
                 return msgspec.structs.replace(self, files=self.files[start : start + count], sources=(), messages=())
             start += count
         if self.sources or self.messages:
-            raise UsageError(f"upto(): the stream of this cut does not follow {shown(wanted[0])}: use its own dataset")
+            raise UsageError(
+                f"upto(): the stream of this cut does not follow {shown(real_paths[0])}: use its own dataset"
+            )
         return self
 
     def _of_messages(self, inputs: tuple[str, ...]) -> Cut:
-        own = tuple([one for one in self.messages if sorted(one.inputs) == sorted(inputs)])
-        if not own:
-            read = ", ".join([url for one in self.messages for url in one.inputs]) or "only files"
+        """Returns the cut of the message source with these URLs, or raises UsageError if the stream has none."""
+        matching = tuple([ranges for ranges in self.messages if sorted(ranges.inputs) == sorted(inputs)])
+        if not matching:
+            urls = ", ".join([url for ranges in self.messages for url in ranges.inputs]) or "only files"
             raise UsageError(
-                f"upto(): the stream of this cut does not follow {shown(', '.join(inputs))}, but {shown(read)}: use "
+                f"upto(): the stream of this cut does not follow {shown(', '.join(inputs))}, but {shown(urls)}: use "
                 "its own dataset"
             )
-        return msgspec.structs.replace(self, files=(), sources=(), messages=own[:1])
+        return msgspec.structs.replace(self, files=(), sources=(), messages=matching[:1])
 
     def encode(self) -> bytes:
-        """Returns the cut as bytes, to be kept. They are as many as about 100 for each file."""
+        """Returns the cut as bytes for storage, about 100 bytes per file."""
         return msgspec.msgpack.encode(self)
 
     @staticmethod
     def decode(data: bytes) -> Cut:
-        """Returns what :meth:`encode` encoded.
+        """Returns the cut that :meth:`encode` serialized.
 
         Raises:
-            CorruptionError: it did not encode this.
+            CorruptionError: the data is not an encoded cut.
         """
         try:
             return msgspec.msgpack.decode(data, type=Cut)
@@ -100,7 +105,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
             raise CorruptionError(f"invalid stream cut: {error}") from error
 
     def check(self) -> None:
-        """Checks that a batch job can read just what the stream had read.
+        """Checks that a batch job can read exactly the rows that the stream had read.
 
         Raises:
             InputError: only a part of a compressed file or of a table was read.
@@ -110,23 +115,23 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
                 raise InputError(f"only partly read: {shown(position.path)}: take a cut once it is fully read")
 
     def find_files(self) -> dict[bytes, FileState]:
-        """Returns the files that hold the rows, by the names that they have now, and up to where each counts.
+        """Returns the files that hold the rows, by their current paths, with the offset up to which each was read.
 
         Raises:
-            InputError: one of them is gone.
+            InputError: a file no longer exists.
         """
         return dict(sorted(_find(position) for position in self.files if position.offset))
 
 
 def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
-    """Returns :meth:`Cut.find_files` for each log, in the order in which the stream has read them."""
-    ordered = sorted([one for one in cut.files if one.offset], key=_order)
-    found = [_find(position) for position in ordered]
+    """Returns the files of :meth:`Cut.find_files` grouped by log, each group in the order that the stream read it."""
+    ordered = sorted([position for position in cut.files if position.offset], key=_order)
+    located_files = [_find(position) for position in ordered]
     logs = list[dict[bytes, FileState]]()
     last = None
-    states = dict(sorted(found))
-    for position, (path, _) in zip(ordered, found, strict=True):
-        if path in states:  # a copy may be listed beside the file that it was made of
+    states = dict(sorted(located_files))
+    for position, (path, _) in zip(ordered, located_files, strict=True):
+        if path in states:  # a copy may be listed in addition to its original
             if last is None or not _follows(position, last):
                 logs.append({})
             logs[-1][path] = states.pop(path)
@@ -135,27 +140,29 @@ def find_logs(cut: Cut) -> list[dict[bytes, FileState]]:
 
 
 def _order(position: Position) -> tuple[bool, str, float, int]:
+    """Returns a sort key that groups positions by log, and orders the files of a log from oldest to newest."""
     return not position.log, position.log, position.written_ns or math.inf, position.number
 
 
 def _follows(position: Position, last: Position) -> bool:
-    """Whether the watermark went on from a file to one that was written later.
+    """Whether the file of ``position`` succeeds the file of ``last`` in one log, so that the watermark carried over.
 
-    In a folder, a partition ends when its writer closes the file. The next one of its name counts from 0 again.
+    In a directory, a partition ends when its writer closes the file. The next partition with that name numbers its
+    files from 0 again.
     """
     is_later = position.number > last.number or position.number == last.number == 0
     return bool(position.log) and position.log == last.log and is_later
 
 
 def with_log(position: Position, partition: str, earlier: Position | None) -> Position:
-    """Returns a position that names its log.
+    """Returns a position with its ``log`` field set to the log that its file belongs to.
 
-    What a writer adds to a renamed file is read beside the newer files. Such a file names none, because those rows must
-    not make the rows of the newer files late.
+    Rows appended to a renamed file are read concurrently with the newer files. Such a file is assigned to no log,
+    because those rows must not make the rows of the newer files late.
 
     Args:
-        partition: the name of the one that has read up to the position.
-        earlier: where the file had ended before.
+        partition: the name of the partition that has read up to the position.
+        earlier: the previous end position of the file.
     """
     if log_of(partition.encode()) is not None:
         partition = earlier.log if earlier is not None and earlier.start == position.start else ""
@@ -165,31 +172,32 @@ def with_log(position: Position, partition: str, earlier: Position | None) -> Po
 def cut_of(
     epoch: int, complete: Iterable[Position], positions: Iterable[tuple[str, bytes]], future: Iterable[FutureRows] = ()
 ) -> Cut:
-    """Returns a cut.
+    """Returns the source offsets of a file source at the end of an epoch.
 
     Args:
-        complete: where files ended.
-        positions: name and position of each :class:`mrcore.storage.epochs.epoch_records.PartitionCut` that has not
-            ended.
-        future: of all files that the stream has read.
+        complete: the end positions of the finished files.
+        positions: the name and encoded position of each :class:`mrcore.storage.epochs.epoch_records.PartitionCut` that
+            has not ended.
+        future: the future-dated rows of all files that the stream has read.
     """
-    files = {one.file.key: one for one in complete}
+    files = {end.file.key: end for end in complete}
     for name, data in positions:
         if data and (position := msgspec.msgpack.decode(data, type=Position | None)) is not None:
             position = msgspec.structs.replace(remounted(position), began=None, passed=None, previous=None)
             files[position.file.key] = with_log(position, name, files.get(position.file.key))
-    known = {(one.file.inode, one.file.born_ns) for one in files.values()}
-    ordered = tuple(sorted(files.values(), key=lambda one: (one.path, one.file.key)))
-    return Cut(epoch, ordered, future=tuple([one for one in future if one.file in known]))
+    file_ids = {(end.file.inode, end.file.born_ns) for end in files.values()}
+    ordered = tuple(sorted(files.values(), key=lambda end: (end.path, end.file.key)))
+    return Cut(epoch, ordered, future=tuple([rows for rows in future if rows.file in file_ids]))
 
 
 def path_now(position: Position) -> bytes | None:
-    """Returns the path that the file of a position has now; None: it is gone."""
-    found = _file_now(position)
-    return None if found is None else found[0]
+    """Returns the current path of the file that a position refers to, or None if it no longer exists."""
+    path_and_status = _file_now(position)
+    return None if path_and_status is None else path_and_status[0]
 
 
 def _file_now(position: Position) -> tuple[bytes, FileStatus] | None:
+    """Returns the current path and status of a position's file or of a usable copy, or None if there is neither."""
     finder = LineageFinder(position.path, lambda status: True)
     position = remounted(position)
     file = finder.find(position)
@@ -207,20 +215,21 @@ def _file_now(position: Position) -> tuple[bytes, FileStatus] | None:
 
 
 def _find(position: Position) -> tuple[bytes, FileState]:
-    found = _file_now(position)
-    if found is None:
+    """Returns the current path of a position's file, and a state that limits a batch job to the bytes read."""
+    path_and_status = _file_now(position)
+    if path_and_status is None:
         raise InputError(
             f"file is missing: {shown(position.path)}: the cut includes {position.offset:,} bytes of it: restore it, "
             "or take a new cut"
         )
-    path, status = found
+    path, status = path_and_status
     return path, FileState(status.device, status.inode, position.offset, GROWS)
 
 
 def joined_cuts(epoch: int, cuts: Sequence[tuple[Sequence[bytes], Cut]]) -> Cut:
-    """Returns the cut of a stream, given the paths and the cut of each of its sources."""
+    """Combines the source offsets of all sources of a stream, given the paths and the cut of each source."""
     files = tuple([position for _, cut in cuts for position in cut.files])
     sources = [(tuple(paths), len(cut.files)) for paths, cut in cuts]
-    dated = tuple([rows for _, cut in cuts for rows in cut.future])
-    messages = tuple([one for _, cut in cuts for one in cut.messages])
-    return Cut(epoch, files, future=dated, sources=tuple(sources) if len(sources) > 1 else (), messages=messages)
+    future_rows = tuple([rows for _, cut in cuts for rows in cut.future])
+    messages = tuple([ranges for _, cut in cuts for ranges in cut.messages])
+    return Cut(epoch, files, future=future_rows, sources=tuple(sources) if len(sources) > 1 else (), messages=messages)

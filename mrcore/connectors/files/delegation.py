@@ -1,8 +1,8 @@
-"""Lets another process read a partition, while this one keeps account of all files.
+"""Lets worker processes read file partitions while the coordinator tracks all files.
 
-A lineage asks and tells whoever keeps account of files (:class:`mrcore.connectors.files.lineage.Files`). In the
-process that reads, :class:`FilesProxy` makes notes of that, and :class:`LineageDelegator` takes them here. Questions
-are rare: only who looks for the next file of a lineage has to know whether another one reads it.
+The reader of a partition (a lineage) reports to a tracker, :class:`mrcore.connectors.files.lineage.Files`. In a worker,
+:class:`FilesProxy` turns these calls into messages, which :class:`LineageDelegator` handles in the coordinator. Few
+messages need a reply: only a reader that searches for its next file must know whether another reader has it.
 """
 
 from __future__ import annotations
@@ -26,28 +26,28 @@ if TYPE_CHECKING:
 
 
 class IsFree(NamedTuple):
-    """Asks whether a file may come next in the lineage of a path. The answer is a bool."""
+    """Asks whether the reader of ``origin`` may open a file next. The reply is a bool."""
 
     origin: bytes
     status: FileStatus
 
 
 class Taken(NamedTuple):
-    """A lineage has opened a file."""
+    """Reports that a partition's reader has opened a file."""
 
     origin: bytes
     key: Key | None
 
 
 class Reached(NamedTuple):
-    """A lineage has read its file at least up to a position."""
+    """Reports that a partition's reader has read its file at least up to a position."""
 
     origin: bytes
     position: Position | None
 
 
 class Completed(NamedTuple):
-    """A lineage has read a file to its end."""
+    """Reports that a partition's reader has read a file to its end."""
 
     origin: bytes
     position: Position
@@ -55,7 +55,7 @@ class Completed(NamedTuple):
 
 
 class Left(NamedTuple):
-    """A lineage has left a renamed file for a newer one."""
+    """Reports that a partition's reader has moved on from a renamed file to a newer file."""
 
     origin: bytes
     position: Position
@@ -63,33 +63,34 @@ class Left(NamedTuple):
 
 
 class Emptied(NamedTuple):
-    """Somebody has emptied or replaced a file behind a position."""
+    """Reports that a file was truncated or replaced after it was read up to a position."""
 
     position: Position
 
 
 class Doubted(NamedTuple):
-    """A lineage has left out a rotated file as a copy, although it may hold other rows."""
+    """Reports that a rotated file was skipped as a copy, although it may hold different rows."""
 
     origin: bytes
     path: bytes
 
 
 class LostSome(NamedTuple):
-    """Something was gone before a lineage has read it."""
+    """Reports that data disappeared before it was read."""
 
 
 class Replaced(NamedTuple):
-    """A lineage goes on behind a position in a copy."""
+    """Reports that reading continues after a position in a copy of the file."""
 
     position: Position
 
 
 class Ended(NamedTuple):
-    """Nothing comes any more in a lineage, which has ended at a position.
+    """Reports that a partition has ended at a position.
 
     Attributes:
-        is_last: whether it has heard that all lineages are to end. If not, its file may have grown before that.
+        is_last: whether its reader had been notified that all partitions are to end. If not, its file may have grown
+            before the notification.
     """
 
     origin: bytes
@@ -100,14 +101,16 @@ class Ended(NamedTuple):
 Note = IsFree | Taken | Reached | Completed | Left | Emptied | Doubted | LostSome | Replaced | Ended
 
 
-# ---- in the process that reads --------------------------------------------------------------------
+# ---- in the worker ----
 
 
 class FilesProxy:
-    """What the lineages of this process ask and tell.
+    """Forwards the events and requests of a worker's file readers to the tracker in the coordinator.
+
+    It implements :class:`mrcore.connectors.files.lineage.Files`.
 
     Args:
-        tell: passes on a note, and returns the answer if it asks something.
+        tell: sends a message, and returns the reply if the message is a request.
     """
 
     def __init__(self, tell: Callable[[Note], bool], wake_up: WakeUp) -> None:
@@ -121,39 +124,42 @@ class FilesProxy:
         self._reached: dict[bytes, Position | None] = {}
 
     def receive(self, data: bytes) -> Lineage:
-        """Returns a lineage that :meth:`LineageDelegator.delegate` has sent."""
-        lineage: Lineage = _Unpickler(data, self).load()  # it comes from our own parent
+        """Unpickles, registers and returns a partition reader that :meth:`LineageDelegator.delegate` has sent."""
+        lineage: Lineage = _Unpickler(data, self).load()  # trusted: it comes from the parent process
         self._lineages[lineage.origin] = lineage
         return lineage
 
     def finish(self, origin: bytes) -> None:
-        """Makes a lineage end where its files end now."""
+        """Makes the partition of ``origin`` finish at the current end of its files."""
         if origin in self._lineages:
             self._lineages[origin].finish()
 
     def tell_reached(self) -> None:
-        """Says how far files were read, as far as that has changed; to be called when there is nothing to read."""
+        """Reports the read positions that have changed to the coordinator. Call it when there is nothing to read."""
         for origin, lineage in self._lineages.items():
             if (reached := lineage.reached) != self._reached.get(origin):
                 self._reached[origin] = reached
                 self._tell(Reached(origin, reached))
 
     def is_free(self, lineage: Lineage, status: FileStatus) -> bool:
-        """See :class:`mrcore.connectors.files.lineage.Files`, as for the other methods."""
+        """Asks the coordinator whether a reader may open a file next."""
         return self._tell(IsFree(lineage.origin, status))
 
     def take(self, lineage: Lineage) -> None:
+        """Watches the file that a reader has opened, and reports it to the coordinator."""
         self._wake_up.end_watch(self._watches.pop(lineage.origin, -1))
         self._watches[lineage.origin] = self._wake_up.watch_file(lineage.fd)
         self._tell(Taken(lineage.origin, lineage.key))
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
+        """Returns whether a process has the reader's current file open for writing, as far as is known."""
         return self._writers.of(lineage.fd, device, self._wake_up.was_closed(self._watches[lineage.origin]))
 
     def leave(self, lineage: Lineage, position: Position, handle: bytes) -> None:
+        """Asks the coordinator to watch a renamed log, and waits until it has opened the file through ``handle``."""
         self._tell(Left(lineage.origin, position, handle))
         if handle and (status := status_of(handle)) is not None:
-            self.is_free(lineage, status)  # the answer comes when the other process has opened the file
+            self.is_free(lineage, status)  # the reply arrives only after the coordinator has opened the file
 
     def complete(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
         self._tell(Completed(lineage.origin, position, changed_ns))
@@ -171,6 +177,7 @@ class FilesProxy:
         self._tell(Replaced(position))
 
     def end(self, lineage: Lineage) -> None:
+        """Stops tracking a partition that has ended, and reports its end position to the coordinator."""
         self._wake_up.end_watch(self._watches.pop(lineage.origin, -1))
         self._reached.pop(lineage.origin, None)
         del self._lineages[lineage.origin]
@@ -178,6 +185,8 @@ class FilesProxy:
 
 
 class _Unpickler(pickle.Unpickler):
+    """Unpickles a partition reader, and connects it to this worker's proxy of the file tracker."""
+
     def __init__(self, data: bytes, files: FilesProxy) -> None:
         super().__init__(io.BytesIO(data))
         self._files = files
@@ -186,14 +195,14 @@ class _Unpickler(pickle.Unpickler):
         return self._files
 
 
-# ---- in the process that keeps account ------------------------------------------------------------
+# ---- in the coordinator ----
 
 
 class RemoteLineage:
-    """Stands for a lineage that another process reads.
+    """The coordinator's stand-in for a partition reader that runs in a worker process.
 
     Attributes:
-        reached: as far as that process has said.
+        reached: the last read position that the worker reported.
     """
 
     fd = -1
@@ -206,11 +215,11 @@ class RemoteLineage:
         self.ended: Position | None = None
 
     def position(self, offset: int) -> Position | None:
-        """Returns where the lineage has ended."""
+        """Returns the position at which the partition ended, or None. ``offset`` is ignored."""
         return self.ended
 
     def finish(self) -> None:
-        """Makes the lineage end where its files end now."""
+        """Asks the worker to finish the partition at the current end of its files."""
         self._finish(self.origin)
 
     def close(self) -> None:
@@ -218,18 +227,19 @@ class RemoteLineage:
 
 
 class LineageDelegator:
-    """Keeps account of the files that other processes read."""
+    """Hands partition readers to worker processes, and applies their messages to the file tracker."""
 
     def __init__(self, files: AtWork) -> None:
         self._files = files
         self._delegated: dict[bytes, RemoteLineage] = {}
-        self._promised: dict[int, tuple[bytes, Key]] = {}  # by worker: what it was told is free, and may open next
+        # By worker: the partition and the file that it was allowed to open next.
+        self._promised: dict[int, tuple[bytes, Key]] = {}
 
     def delegate(self, lineage: Lineage, finish: Callable[[bytes], None]) -> bytes:
-        """Returns a lineage that nobody has opened, for another process.
+        """Returns an unopened partition reader pickled for a worker, and replaces it locally with a stand-in.
 
         Args:
-            finish: has that process call :meth:`FilesProxy.finish`.
+            finish: makes that worker call :meth:`FilesProxy.finish`.
         """
         data = io.BytesIO()
         _Pickler(data, protocol=pickle.HIGHEST_PROTOCOL).dump(lineage)
@@ -239,12 +249,12 @@ class LineageDelegator:
         return data.getvalue()
 
     def take(self, worker: int, note: Note) -> bool:
-        """Takes a note of a worker. Returns the answer, if it asks something."""
+        """Applies a worker's message to the file tracker. Returns the reply to a request, and otherwise True."""
         self._promised.pop(worker, None)
         match note:
             case IsFree(origin, status):
-                is_promised = any(one != origin and key == status.key for one, key in self._promised.values())
-                is_free = not is_promised and self._files.is_free(self._delegated[origin], status)
+                is_reserved = any(owner != origin and key == status.key for owner, key in self._promised.values())
+                is_free = not is_reserved and self._files.is_free(self._delegated[origin], status)
                 if is_free:
                     self._promised[worker] = origin, status.key
                 return is_free
@@ -274,5 +284,7 @@ class LineageDelegator:
 
 
 class _Pickler(pickle.Pickler):
+    """Pickles a partition reader with a placeholder for the file tracker, which stays in this process."""
+
     def persistent_id(self, value: object) -> str | None:
         return "files" if isinstance(value, AtWork) else None

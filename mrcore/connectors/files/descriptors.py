@@ -10,10 +10,11 @@ if TYPE_CHECKING:
 
 
 class Descriptors:
-    """Lets the files that were read last keep their descriptors.
+    """Limits the number of open files by closing the least recently read file.
 
     Args:
-        most: how many there may be; by default three quarters of those that the process may still open.
+        most: the maximum number of open files; by default three quarters of the descriptors that the process can still
+            open.
     """
 
     def __init__(self, most: int | None = None) -> None:
@@ -21,12 +22,12 @@ class Descriptors:
         self._files: dict[OpenFile, None] = {}
 
     def use(self, file: OpenFile) -> None:
-        """Says that a file is read. Another one may lose its descriptor for that."""
+        """Marks a file as most recently used. If the pool is full, closes the least recently used descriptor."""
         self._files.pop(file, None)
         if len(self._files) >= self._most:
             next(iter(self._files)).rest()
         self._files[file] = None
 
     def forget(self, file: OpenFile) -> None:
-        """Says that a file has no descriptor any more."""
+        """Removes a file whose descriptor is closed from the pool."""
         self._files.pop(file, None)

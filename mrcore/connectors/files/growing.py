@@ -1,4 +1,4 @@
-"""What a reader needs of a partition of files: the lineage of a followed file, or the spool of ``listen()``."""
+"""The interface for reading a file partition: a followed file with its rotations, or the spool of ``listen()``."""
 
 from __future__ import annotations
 
@@ -13,47 +13,47 @@ if TYPE_CHECKING:
 
 
 class Growing(Protocol):
-    """A partition: files that grow, one after the other, as :class:`mrcore.connectors.files.lineage.Lineage` says."""
+    """A partition made of successive growing files; see :class:`mrcore.connectors.files.lineage.Lineage`."""
 
     name: str
     header: bytes
-    """What the reader has found before the rows of the last file. It is kept in positions."""
+    """The header that the reader found before the rows of the last file. It is stored in positions."""
     packing: str
-    """The format in which the present file is compressed; empty: it is not. Offsets are those of its text."""
+    """The compression format of the current file; empty if uncompressed. Offsets refer to the uncompressed data."""
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """Whether to read on here, although others are behind."""
+        """Whether the worker should keep reading this partition, even if others lag, because switching is expensive."""
 
     @property
     def fd(self) -> int:
-        """The descriptor of the present file; -1: there is none."""
+        """The descriptor of the current file, or -1 if there is none."""
 
     @property
     def path(self) -> bytes:
-        """Its path."""
+        """The path of the current file."""
 
     def open(self, position: Position | None = None) -> int:
-        """Opens the file of a position, and returns the offset from which to read; None: the beginning."""
+        """Opens the file of a position, or the first file for None. Returns the offset from which to read."""
 
     def begin(self, *, is_replay: bool = False) -> int:
-        """Returns the offset of the text of the present file; to be called before each read at 0."""
+        """Returns the offset at which the current file's text starts. Call it before each read at offset 0."""
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
-        """Reads from the present file; returns how many bytes. 0: ask :meth:`end`."""
+        """Reads from the current file, and returns the number of bytes. After a result of 0, call :meth:`end`."""
 
     def position(self, offset: int) -> Position | None:
-        """Returns the position at an offset of the present file."""
+        """Returns the position at an offset of the current file."""
 
     @property
     def beginning(self) -> Position | None:
-        """Where the partition has begun; None: at its very beginning."""
+        """The position at which reading started, or None for the very start of the partition."""
 
     def offset_of(self, position: Position) -> int:
-        """Returns the offset of a position in the present file; -1: it is in another one."""
+        """Returns the offset of a position in the current file, or -1 if it is in another file."""
 
     def end(self, offset: int, now_s: float, tail: int = 0) -> End:
-        """Says what it means that nothing stands behind an offset. It may go on to the next file."""
+        """Handles end of file at an offset, and returns how to proceed. It may switch to the next file."""
 
     def end_at(self, position: Position | None) -> None:
-        """Ends where an earlier run has found that nothing comes any more."""
+        """Ends the partition at the position where an earlier run found its end."""

@@ -1,8 +1,8 @@
-"""Which file it is, and how far it was read, whatever happens to its name and to its bytes meanwhile.
+"""Identifies files and read positions across renames, truncation and inode reuse.
 
-A file is known by its inode and the time of its birth, because file systems give the inode of a deleted file to the
-next one. Neither these nor size and time of writing tell that a file was emptied and has grown again. So a position
-also says what stands before it, and reading goes on only where that is still so.
+A file is identified by its inode and its birth time, because file systems reuse the inodes of deleted files. Neither
+these nor the size and mtime reveal that a file was truncated and has grown again. So a position also holds a checksum
+of the bytes before it, and reading resumes only if that checksum still matches.
 """
 
 from __future__ import annotations
@@ -19,35 +19,35 @@ from mrcore.kernels.system.process import file_status
 from mrcore.storage.filesystem.files import read_error
 
 HEAD_BYTES = 1024
-"""Bytes at the beginning of a file, and before an offset, by which they are recognized."""
+"""The number of bytes that are checksummed at the start of a file, and before an offset."""
 
 UNSEEN = 0, -1
-"""The check before a position, and the number of checked bytes, if nobody has seen these."""
+"""The ``check`` and ``checked`` values of a position whose preceding bytes were never checksummed."""
 
 Key = tuple[int, int]
-"""What no other file has while this one exists, nor later if the file system keeps times of birth."""
+"""Identifies a file among all existing files, and among future files too if the file system keeps birth times."""
 
 
 class FileStatus(NamedTuple):
-    """What the system knows of a file; times are nanoseconds since 1970."""
+    """The file system's metadata of a file. Times are nanoseconds since 1970."""
 
     device: int
     inode: int
-    born_ns: int  # 0: the file system does not keep it
+    born_ns: int  # the birth time, or 0 if the file system does not keep it
     size: int
-    written_ns: int  # the last write
-    changed_ns: int  # the last change of bytes, name, owner or rights: a time that nobody can set
+    written_ns: int  # the mtime
+    changed_ns: int  # the ctime: the last change of content, name, owner or mode, which programs cannot set
     mode: int
-    links: int  # how many names it has; 0: deleted
+    links: int  # the number of hard links; 0 if the file is deleted
 
     @property
     def key(self) -> Key:
-        """What the file is known by."""
+        """The identity of the file: its inode and birth time, or the negated device number without a birth time."""
         return self.inode, self.born_ns or -self.device
 
     @property
     def is_regular(self) -> bool:
-        """Whether it is a file that can be read at any place."""
+        """Whether it is a regular file, and so can be read at any offset."""
         return stat.S_ISREG(self.mode)
 
 
@@ -56,13 +56,16 @@ class FileId(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     device: int
     inode: int
-    born_ns: int  # 0: unknown
-    head: int  # XXH3-64 of its first bytes, behind any NUL padding
-    head_bytes: int  # how many these were, at most HEAD_BYTES
+    born_ns: int  # the birth time, or 0 if unknown
+    head: int  # XXH3-64 of the first bytes, after any NUL padding
+    head_bytes: int  # the number of bytes hashed, at most HEAD_BYTES
 
     @property
     def key(self) -> Key:
-        """What the file is known by. For the number of the device, see :mod:`mrcore.connectors.files.remount`."""
+        """The identity of the file: its inode and birth time, or the negated device number without a birth time.
+
+        Device numbers can change; see :mod:`mrcore.connectors.files.remount`.
+        """
         return self.inode, self.born_ns or -self.device
 
 
@@ -73,23 +76,25 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """How far a file was read. It is small, so that it can go into a journal."""
 
     file: FileId
-    path: bytes  # where the file was then
+    path: bytes  # the path of the file when the position was taken
     offset: int
     check: int  # XXH3-64 of the bytes before the offset
-    checked: int  # how many these were, at most HEAD_BYTES; see UNSEEN
-    written_ns: int  # the last write to the file before then; 0: it was not asked for
-    is_complete: bool = False  # whether the file was read to its end, and nobody writes to it any more
-    inner: int = -1  # how much text of a compressed file, or rows of a table, were read; -1: the offset says it
-    began: Position | None = None  # where the partition has begun; said only by the first position that a journal has
-    number: int = -1  # of the file within its partition; -1: not counted
-    passed: tuple[Position, ...] | None = None  # in a journal: where the partition has left files since its last cut
-    previous: Position | None = None  # of a file that is still empty, and so has no checksums: the end of the last one
-    header: bytes = b""  # of a log of CSV, for its files that have none
-    log: str = ""  # of a file that was left: the partition that has read it; empty if another one has read more
+    checked: int  # the number of bytes hashed, at most HEAD_BYTES; -1 if there is no checksum
+    written_ns: int  # the file's mtime when the position was taken, or 0 if it was not queried
+    is_complete: bool = False  # whether the file was read to its end and has no writer any more
+    inner: int = -1  # the uncompressed bytes, or the rows of a table, that were read; -1 if offset applies
+    began: Position | None = None  # where the partition started; set only in its first position in a journal
+    number: int = -1  # the index of the file within its partition, or -1 if not counted
+    # In a journal: the end positions of the files that the partition has left since the previous epoch.
+    passed: tuple[Position, ...] | None = None
+    # For a file that is still empty, and so has no checksums: the end of the previous file.
+    previous: Position | None = None
+    header: bytes = b""  # the header of a CSV log, for its files that lack a header
+    log: str = ""  # for a finished file, the partition that read it; empty if another partition has read further
 
     @property
     def head(self) -> Position:
-        """The beginning of the same file."""
+        """The position at the start of the same file."""
         return Position(
             self.file,
             self.path,
@@ -104,15 +109,15 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def start(self) -> int:
-        """Where to go on, as readers of the file count."""
+        """Where reading resumes, in the reader's unit: file bytes, uncompressed bytes or table rows."""
         return self.offset if self.inner < 0 else self.inner
 
 
 def status_of(path: bytes) -> FileStatus | None:
-    """Returns the status of a file, whose links are followed; None if there is none.
+    """Returns the status of a file, following symbolic links, or None if it does not exist.
 
     Raises:
-        InputError: the system does not tell.
+        InputError: the status cannot be read.
     """
     try:
         return FileStatus(*file_status(path))
@@ -123,7 +128,7 @@ def status_of(path: bytes) -> FileStatus | None:
 
 
 def end_of(path: bytes, status: FileStatus) -> Position:
-    """Returns the end of a file that nobody has read in this life of the program."""
+    """Returns the end position, without checksums, of a file that this run has not read."""
     file = FileId(status.device, status.inode, status.born_ns, 0, 0)
     return Position(file, path, status.size, *UNSEEN, status.written_ns, True)
 
@@ -134,10 +139,10 @@ def name_of(path: bytes) -> str:
 
 
 def resolved(path: bytes) -> bytes:
-    """Returns where a link leads. Any other path stays as it is."""
+    """Returns the real path of a symbolic link, and any other path unchanged."""
     return os.path.realpath(path) if os.path.islink(path) else path
 
 
 def not_followed(path: bytes) -> InputError:
-    """Returns the error for a path that is neither a file nor a folder."""
+    """Returns the error for a path that is neither a regular file nor a directory."""
     return InputError(f"cannot follow: {shown(path)}: not a regular file: give a file, a folder or a pattern")
