@@ -1,12 +1,12 @@
-"""A file and all that it is rotated into: one partition of a stream.
+"""Reads a log file and its successors across rotations (a *lineage*) as one partition of a stream.
 
-A program writes to ``app.log``. Somebody renames that to ``app.log.1``, and the program goes on in a new ``app.log``.
-The lineage reads the old file to its end first, then each file that came after it. It leaves a file that still has a
-writer when a newer one has rows; :mod:`mrcore.connectors.files.renamed_logs` watches it from then on. If a log is
-copied and emptied instead, the lineage looks in the copy for what it has not read yet. What is written between copying
-and emptying may be lost: no reader can help that.
+A program writes to ``app.log``. Rotation renames it to ``app.log.1``, and the program continues in a new ``app.log``.
+The reader finishes the old file first, and then reads each later file. It moves on from a file that still has a writer
+once a newer file has rows; :mod:`mrcore.connectors.files.renamed_logs` watches the old file from then on. If a log is
+copied and truncated instead, the reader takes its unread data from the copy. Data written between the copy and the
+truncation may be lost, which no reader can prevent.
 
-Where a file is left depends on timing. So the journal gets these ends, and a replay follows them.
+The offset at which the reader moves on depends on timing. So the journal records these offsets, and a replay uses them.
 """
 
 from __future__ import annotations
@@ -43,12 +43,12 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.packed_file import Decompressors
 
 QUIET_S = 0.05
-"""Nobody is asked about the writers of a file that was written to within this time, unless it was renamed."""
+"""A file written within this many seconds is not checked for writers, unless it was renamed."""
 _FIND_IT = "restore the file, give the folder that it was moved to (olddir='DIR')"
 
 
 class End(enum.Enum):
-    """What it means that a file has no more bytes."""
+    """How reading proceeds after the end of a file was reached."""
 
     WAIT = "more may come"
     AGAIN = "the rest of the file is to be read now, in a copy of it"
@@ -73,61 +73,66 @@ class Rules(msgspec.Struct, frozen=True):
 
 
 class Files(Protocol):
-    """What a lineage asks and tells those who keep account of all files."""
+    """Tracks all files of a source. The reader of each partition queries it and reports events to it."""
 
     decompressors: Decompressors
     descriptors: Descriptors
 
     def is_free(self, lineage: Lineage, status: FileStatus) -> bool:
-        """Whether a file may come next: no other lineage reads it, and none has read it as it is."""
+        """Whether a reader may open a file next: no other reader has it, and its current content is not yet read."""
 
     def take(self, lineage: Lineage) -> None:
-        """Called when a lineage has opened a file."""
+        """Records that a partition's reader has opened a file."""
 
     def writer(self, lineage: Lineage, device: int) -> Writer:
-        """Returns what is known about the writers of the present file of a lineage."""
+        """Returns whether a process has the reader's current file open for writing, as far as is known."""
 
     def complete(self, lineage: Lineage, position: Position, changed_ns: int) -> None:
-        """Called when a lineage has read a file to its end."""
+        """Records that a partition's reader has read a file to its end."""
 
     def leave(self, lineage: Lineage, position: Position, handle: bytes) -> None:
-        """Called before that, if the file was renamed and a newer one follows. The handle is valid until it returns."""
+        """Starts watching a renamed log for late writes, because its reader is moving on to a newer file.
+
+        It is called before :meth:`complete`. ``handle`` is a path that opens the file until this call returns.
+        """
 
     def empty(self, position: Position) -> None:
-        """Called when somebody has emptied or replaced a file behind a position."""
+        """Records that another process truncated or replaced a file after it was read up to the given position."""
 
     def doubt(self, lineage: Lineage, path: bytes) -> None:
-        """Called when a rotated file is left out as a copy, although it may hold other rows with the same text."""
+        """Warns that a rotated file was skipped as a copy, although it may hold different rows with the same text."""
 
     def lose(self) -> None:
-        """Called when something is left out because it was gone before it was read."""
+        """Records that data was skipped because it disappeared before it was read."""
 
     def replace(self, position: Position) -> None:
-        """Called when a lineage goes on behind a position in a compressed copy, because the file is gone."""
+        """Records that reading continues after a position in a compressed copy, because the original is gone."""
 
     def end(self, lineage: Lineage) -> None:
-        """Called when nothing comes any more."""
+        """Records that a partition has ended."""
 
 
 class Lineage:
-    """Reads a file and its successors.
+    """Reads one partition: a file, and the files that succeed it through log rotation.
 
     Args:
-        path: what the user named, what was found in a folder that the user named, or the name of a renamed log.
-        found: what the file in a folder is known by; None: the user named the file itself, so more may always come.
-        start: where an earlier lineage of this path ended.
-        idle_timer: for how long the file has not changed.
+        path: a file that the user named, a file found in a directory, or the partition name of a renamed log.
+        found: the key of a file found in a directory. It is None if the user named the file directly, in which case
+            more data may always arrive.
+        start: the position at which an earlier reader of this path ended.
+        idle_timer: measures how long the file has been unchanged.
 
     Attributes:
-        name: the path as text.
-        origin: the path.
-        packing: the format in which the present file is compressed; empty: it is not. Offsets are those of the text.
-        header: that the reader has found last.
-        number: of the present file, or of the next one while there is none.
-        passed: where files were left, until the caller empties the list.
-        handle: by which the file of ``start`` may be opened; see :class:`mrcore.connectors.files.open_file.OpenFile`.
-        expects_start: it is a gap if the file of ``start`` is gone, although that was complete.
-        was_unwatched: whether the log may have been copied and emptied since ``start`` without anybody looking.
+        name: ``path`` as a string.
+        origin: ``path`` as bytes.
+        packing: the compression format of the current file; empty if uncompressed. Offsets refer to the uncompressed
+            data.
+        header: the last header that the row parser found.
+        number: the index of the current file, or of the next file while none is open.
+        passed: the end positions of the files that were left, until the caller clears the list.
+        handle: a path that may open the file of ``start``; see :class:`mrcore.connectors.files.open_file.OpenFile`.
+        expects_start: whether it counts as a gap if the file of ``start`` is missing, although it was read completely.
+        was_unwatched: whether the log may have been copied and truncated unobserved since ``start``.
         is_last: whether :meth:`finish` was called.
     """
 
@@ -161,47 +166,49 @@ class Lineage:
         self._finder = LineageFinder(self._path, self._may_take, rules.olddirs, self._doubt)
         self._is_endless = found is None and not self._is_renamed
         self._file: OpenFile | PackedFile | None = None
-        self._original: Key | None = None  # of the file of which the present one is a copy
-        self._last: Position | None = None  # the end of the file before the present one
-        self._began: Position | None = None  # None: nobody has asked for a position yet
-        self._is_copy = False  # whether the present file is one, so that nobody writes to it
-        self._is_reopened = False  # whether a writer has come back to a file that was complete
-        self._written_ns = 0  # the last write to the present file that was seen
-        self._rested: tuple[int, int] | None = None  # its size and last write when its end was last reached
-        self._newer_s = math.inf  # since when there is a newer file with rows
-        self._looked: tuple[object, float] = (), 0.0  # what was at the path when no such file was found, and when
+        self._original: Key | None = None  # if the current file is a copy, the key of its original
+        self._last: Position | None = None  # the end position of the previous file
+        self._began: Position | None = None  # None until a position is first requested
+        self._is_copy = False  # whether the current file is a copy, and so has no writer
+        self._is_reopened = False  # whether a writer has appended to a file that was complete
+        self._written_ns = 0  # the last observed mtime of the current file
+        self._rested: tuple[int, int] | None = None  # its size and mtime when its end was last reached
+        self._newer_s = math.inf  # when a newer file with rows was first seen
+        # The state of the path when the last search for a newer file found none, and the time of that search.
+        self._looked: tuple[object, float] = (), 0.0
         self._idle_timer = idle_timer or IdleTimer()
 
     @property
     def fd(self) -> int:
-        """The descriptor of the present file; -1 while the next one is not there yet."""
+        """The descriptor of the current file, or -1 while the next file does not exist yet."""
         return -1 if self._file is None else self._file.fd
 
     @property
     def path(self) -> bytes:
-        """Where the present file was opened."""
+        """The path of the current file, or of the log if no file is open."""
         return self._path if self._file is None else self._file.path
 
     @property
     def key(self) -> Key | None:
-        """What the present file is known by."""
+        """The key that identifies the current file, or None if no file is open."""
         return None if self._file is None else self._file.file.key
 
     @property
     def reached(self) -> Position | None:
-        """A position to which the present file was read at least."""
+        """A lower bound on the read position in the current file, or None if no file is open."""
         return None if self._file is None else self._file.reached()
 
     # ---- opening ------------------------------------------------------------------------------------
 
     def open(self, position: Position | None = None) -> int:
-        """Opens the file of a position, whatever its name is now, and returns the offset from which to read.
+        """Opens the file of a position, even if it was renamed, and returns the offset from which to read.
 
         Args:
-            position: None: the beginning, or where an earlier lineage of this path ended.
+            position: the position to resume from. None starts at the beginning, or where an earlier reader of this path
+                ended.
 
         Raises:
-            InputError: what comes behind the position is gone, or a file cannot be read.
+            InputError: the data after the position is gone, or a file cannot be read.
         """
         start = self._start if position is None else remounted(position)
         if start is None:
@@ -212,18 +219,19 @@ class Lineage:
         self._began = start
         self._last = start.previous
         self.header = start.header
-        is_blank = not start.offset and not start.file.head_bytes
+        was_empty = not start.offset and not start.file.head_bytes
         file = open_handle(self.handle, start) or self._finder.find(start)
         is_unwatched = position is not None or self.was_unwatched
-        is_suspect = file is not None and (is_unwatched or file.status().size == start.offset)
-        if is_suspect and self._take_first_copy(file, start):
+        may_be_rewritten = file is not None and (is_unwatched or file.status().size == start.offset)
+        if may_be_rewritten and self._take_first_copy(file, start):
             return start.start
-        if file is not None and not (is_blank and self._is_overtaken(file, start)):
+        if file is not None and not (was_empty and self._is_overtaken(file, start)):
             self._take(file)
             self._is_reopened = start.is_complete and file.status().size > start.offset and start.inner < 0
             self._unpack()
             return self._file.go_on(start) if isinstance(self._file, PackedFile) else start.offset
-        if is_blank and self._has_successors:
+        # The original file cannot be used: continue in a rotated file or a copy, or handle the loss.
+        if was_empty and self._has_successors:
             self._open_behind_blank(start, file)
         elif self._take_copy(start):
             return start.start
@@ -232,16 +240,19 @@ class Lineage:
         return 0
 
     def _may_take(self, status: FileStatus) -> bool:
+        """Whether this reader may open a file next: no other reader has it or has read its current content."""
         return self._files.is_free(self, status)
 
     def _doubt(self, path: bytes) -> None:
         self._files.doubt(self, path)
 
     def _find_next(self, last: Position | None) -> Next:
+        """Opens the file that follows ``last`` in the log's rotation, if this partition follows rotations."""
         return self._finder.find_next(last) if self._has_successors else Next(None)
 
     def _open_first(self) -> None:
-        if self._is_renamed:  # a replay of a partition that has found nothing
+        """Opens the first file of a partition that has no saved position, if that file exists."""
+        if self._is_renamed:  # a replay of a partition that found no data
             return
         file = open_file(self._path) if self._found is None else self._finder.find_first(self._found)
         if file is not None:
@@ -252,26 +263,34 @@ class Lineage:
         elif self._found is not None:
             self._lose(f"{shown(self._path)}, byte 0", "the file was deleted before it was read", "restore it")
 
-    def _is_overtaken(self, file: OpenFile, blank: Position) -> bool:
-        """Whether a log that was empty may have been written to, copied and emptied again."""
-        return file.path == blank.path and file.status().written_ns > blank.written_ns and self._has_successors
+    def _is_overtaken(self, file: OpenFile, empty_position: Position) -> bool:
+        """Whether a log that was empty at a position may since have been written, copied and truncated again."""
+        return (
+            file.path == empty_position.path
+            and file.status().written_ns > empty_position.written_ns
+            and self._has_successors
+        )
 
-    def _open_behind_blank(self, blank: Position, file: OpenFile | None) -> None:
-        """Opens the first file with what was written since the log was empty. No checksum can tell which that is."""
-        last = _before(blank)
+    def _open_behind_blank(self, empty_position: Position, file: OpenFile | None) -> None:
+        """Opens the first file with data written since the log was empty, and reports a gap if data is missing.
+
+        An empty file has no checksums, so the file is found by rotation order.
+        """
+        last = _before(empty_position)
         self._last = last
         if file is not None:
             file.close()
         self._take_next(self._finder.find_next(last))
         if self._file is None and file is not None:
             self._take(open_file(file.path))
-        is_all_there = blank.previous is None or self._finder.is_there(last)
-        is_rotated = self._file is not None and self.path != blank.path
-        is_expected = not blank.is_complete or self.expects_start
-        if is_expected and not (is_all_there if is_rotated else file is not None):
-            self._lose_behind(blank)
+        has_no_missing_files = empty_position.previous is None or self._finder.is_there(last)
+        is_rotated = self._file is not None and self.path != empty_position.path
+        is_expected = not empty_position.is_complete or self.expects_start
+        if is_expected and not (has_no_missing_files if is_rotated else file is not None):
+            self._lose_behind(empty_position)
 
     def _open_behind_lost(self, start: Position) -> None:
+        """Opens the successor of a file that cannot be found, and reports a gap if unread data may be lost."""
         self._files.empty(start)
         self._last = start
         self.number = self.number + 1
@@ -282,12 +301,13 @@ class Lineage:
             self._lose_behind(start)
 
     def _lose_behind(self, start: Position) -> None:
-        there = f"the new file starts at {shown(self.path)}, byte 0" if self._file else "no file is there now"
-        why = f"the file was deleted, moved or truncated after the stream read up to there; {there}"
-        self._lose(f"{shown(start.path)}, byte {start.offset:,}", why, _FIND_IT)
+        """Reports that the data after a position is lost. Raises InputError unless gaps are skipped."""
+        successor = f"the new file starts at {shown(self.path)}, byte 0" if self._file else "no file is there now"
+        reason = f"the file was deleted, moved or truncated after the stream read up to there; {successor}"
+        self._lose(f"{shown(start.path)}, byte {start.offset:,}", reason, _FIND_IT)
 
     def _take_copy(self, position: Position, size_min: int = 0) -> bool:
-        """Goes on in a copy of a file, plain or compressed, if there is one."""
+        """Switches to a plain or compressed copy of a position's file. Returns whether a copy was found."""
         found = self._finder.find_copy(position, size_min)
         if found is None:
             return False
@@ -300,82 +320,89 @@ class Lineage:
         return True
 
     def _take_first_copy(self, file: OpenFile | None, position: Position) -> bool:
-        """Goes on in a copy, and closes the file, if that was emptied and has got the same bytes again."""
+        """Switches to a copy and closes ``file``, if it was truncated and then rewritten with the same bytes.
+
+        Returns whether it switched.
+        """
         if file is None or not self._was_emptied(file, position) or not self._take_copy(_after(position)):
             return False
         file.close()
         return True
 
     def _was_emptied(self, file: OpenFile, position: Position) -> bool:
+        """Whether ``file`` is the live log, and was copied and truncated since a position despite matching bytes."""
         is_log = self._has_successors and position.inner < 0 and file.path == resolved(self._path)
         return is_log and self._finder.was_emptied(position, file)
 
     # ---- reading ------------------------------------------------------------------------------------
 
     def begin(self, *, is_replay: bool = False) -> int:
-        """Returns the offset of the text of the present file, behind NUL padding. Call it before each read at 0.
+        """Returns the offset after any NUL padding in the current file. Call it before each read at offset 0.
 
         Raises:
-            InputError: the file is no input of the reader.
+            InputError: the file has a format that this source does not read.
         """
         file = self._file
         if isinstance(file, OpenFile) and not file.file.head_bytes:
             status = file.status()
             if status.size > file.padding or status.written_ns > self._written_ns:
-                blank = self.position(0)
+                empty_position = self.position(0)
                 file.identify()
                 self._written_ns = max(self._written_ns, status.written_ns)
-                if blank is not None and not is_replay and (self._is_log or self._last or self._start):
-                    self._catch_up(blank)
+                if empty_position is not None and not is_replay and (self._is_log or self._last or self._start):
+                    self._catch_up(empty_position)
         self._unpack()
         if self._file is None or not self._file.file.head_bytes or self._rules.is_raw or has_binary_name(self.path):
             return 0
         return self._file.padding
 
-    def _catch_up(self, blank: Position) -> None:
-        """Goes on in a copy that was made since the log was last seen empty, if there is one."""
-        here = status_of(self._path)
-        if here is not None and here.key == self.key:
-            found = self._find_next(_before(blank))
-            if found.file is not None and found.file.file.key != self.key:
-                self._take_next(found)
-            elif found.file is not None:
-                found.file.close()
+    def _catch_up(self, empty_position: Position) -> None:
+        """Switches to a rotated copy that was created since the log was last seen empty, if there is one."""
+        log_status = status_of(self._path)
+        if log_status is not None and log_status.key == self.key:
+            successor = self._find_next(_before(empty_position))
+            if successor.file is not None and successor.file.file.key != self.key:
+                self._take_next(successor)
+            elif successor.file is not None:
+                successor.file.close()
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
-        """Reads from the present file, and returns how many bytes. 0: ask :meth:`end`.
+        """Reads from the current file, and returns the number of bytes. After a result of 0, call :meth:`end`.
 
-        Unlike a read from :attr:`fd`, this never takes bytes from the middle of a file that was emptied and has grown
-        again.
+        Unlike a read from :attr:`fd`, this never returns bytes from the middle of a file that was truncated and has
+        grown again.
         """
         if self._file is None or not (offset or self._file.file.head_bytes or self._rules.is_raw):
             return 0
         return self._file.read_into(buffer, offset)
 
     def note_unread(self) -> None:
-        """Notes that rows of the last read were left for the next one, so that a truncation would lose them."""
+        """Records that some rows of the last read were not consumed, so that a truncation would lose them."""
         if isinstance(self._file, OpenFile):
             self._file.is_behind = True
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """See :class:`mrcore.connectors.files.packed_file.PackedFile`."""
+        """Whether the worker should keep reading this partition, to avoid decompressing its file again later."""
         return isinstance(self._file, PackedFile) and self._file.is_costly_to_leave
 
     def offset_of(self, position: Position) -> int:
-        """Returns the offset of a position in the present file; -1: it is in another one."""
+        """Returns the offset of a position in the current file, or -1 if it is in another file."""
         if position.number >= 0:
             return position.start if position.number == self.number else -1
         return position.start if remounted(position).file.key in (self.key, self._original) else -1
 
     def position(self, offset: int, *, is_complete: bool = False) -> Position | None:
-        """Returns the position behind what was read of the present file; None: there was nothing to be read yet."""
+        """Returns the position at an offset of the current file.
+
+        If no file is open, returns the end of the previous file, or None if there was no file yet.
+        """
         if self._file is None:
             return self._last
         position = self._file.position(offset, is_complete=is_complete)
         if position.file.head_bytes and position.checked >= 0:
             self._written_ns = position.written_ns
-        else:  # the time must not be that of a write or a truncation which nobody has looked at
+        else:  # keep the last observed mtime: the current mtime may be from a write or truncation not handled yet
             previous = None if offset or self._last is None else msgspec.structs.replace(self._last, previous=None)
             position = msgspec.structs.replace(position, written_ns=self._written_ns, previous=previous)
         position = msgspec.structs.replace(position, number=self.number, header=self.header if self._is_log else b"")
@@ -384,16 +411,18 @@ class Lineage:
 
     @property
     def beginning(self) -> Position | None:
-        """Where the lineage has begun, so that another one can read the same; None: there was no file yet."""
+        """The position at which reading started, from which a replay can start; None if there was no file yet."""
         return self._began
 
     # ---- at the end of a file -----------------------------------------------------------------------
 
     def end(self, offset: int, now_s: float, tail: int = 0) -> End:
-        """Says what it means that a read at this offset gave no byte. Cost: some system calls.
+        """Handles a read that returned no bytes: detects truncation, rotation or completion.
+
+        It may switch to another file, and takes a few system calls. Returns how the caller should proceed.
 
         Args:
-            tail: how many bytes before the offset belong to a line that has not ended.
+            tail: the number of bytes before ``offset`` that belong to an unterminated line.
 
         Raises:
             InputError: a file cannot be read.
@@ -413,23 +442,29 @@ class Lineage:
             return self._leave_gone(offset, status)
         if file.has_more(offset if file.file.head_bytes else file.padding, status):
             return End.WAIT
-        rested = self._rested
+        status_at_last_eof = self._rested
         self._rested = (status.size, status.written_ns)
-        if rested is not None and rested[0] == offset and rested != self._rested and isinstance(file, OpenFile):
-            before = msgspec.structs.replace(file.reached(), written_ns=rested[1])  # written to, and not grown
-            if self._was_emptied(file, before):
-                self._written_ns = _after(before).written_ns
+        if (
+            status_at_last_eof is not None
+            and status_at_last_eof[0] == offset
+            and status_at_last_eof != self._rested
+            and isinstance(file, OpenFile)
+        ):
+            # The file was written but has not grown, so it may have been truncated and rewritten.
+            previous_position = msgspec.structs.replace(file.reached(), written_ns=status_at_last_eof[1])
+            if self._was_emptied(file, previous_position):
+                self._written_ns = _after(previous_position).written_ns
                 return self._start_again(offset - tail)
         self._written_ns = status.written_ns if offset else self._written_ns
-        here = status_of(self._path)
-        if here is None or here.key != status.key:
-            return self._end_renamed(offset, tail, status, here, now_s)
+        log_status = status_of(self._path)
+        if log_status is None or log_status.key != status.key:
+            return self._end_renamed(offset, tail, status, log_status, now_s)
         if self._is_endless or not (self.is_last or now_s == math.inf or self._is_complete(offset, idle_for_s, now_s)):
             return End.WAIT
         return self._leave(self._end_of(offset), Next(None)) if file.status() == status or self.is_last else End.WAIT
 
     def _is_complete(self, offset: int, idle_for_s: float, now_s: float) -> bool:
-        """Whether a file of a folder or a pattern that has its name is complete, so that it holds no windows."""
+        """Whether a scanned file that still has its name is complete, and may stop holding back the watermark."""
         assert self._file is not None
         rules = self._rules
         status = self._file.status()
@@ -445,51 +480,63 @@ class Lineage:
             return now_s - status.written_ns / 1e9 >= rules.idle_s
         return is_whole or idle_for_s >= rules.rotate_wait_s
 
-    def _end_renamed(self, offset: int, tail: int, status: FileStatus, here: FileStatus | None, now_s: float) -> End:
-        """Decides about a file that was renamed or deleted, or is a copy."""
+    def _end_renamed(
+        self, offset: int, tail: int, status: FileStatus, log_status: FileStatus | None, now_s: float
+    ) -> End:
+        """Handles the end of a file that was renamed or deleted, or is a copy. Returns whether to wait or move on.
+
+        Args:
+            tail: the number of bytes before ``offset`` that belong to an unterminated line.
+            status: the status of the open file.
+            log_status: the status of the file now at the log's path, or None if there is none.
+        """
         assert self._file is not None
         rules = self._rules
         idle_for_s = self._idle_timer.seconds(status, now_s)
-        is_over = self.is_last or now_s == math.inf or self._is_copy or isinstance(self._file, PackedFile)
-        writer = Writer.NONE if is_over else self._files.writer(self, status.device)
-        if writer is not Writer.OPEN and self._file.status().size != status.size:  # it wrote once more, and closed
+        ignores_writers = self.is_last or now_s == math.inf or self._is_copy or isinstance(self._file, PackedFile)
+        writer = Writer.NONE if ignores_writers else self._files.writer(self, status.device)
+        # A last write came just before the close.
+        if writer is not Writer.OPEN and self._file.status().size != status.size:
             return End.AGAIN
         is_closed = writer is Writer.NONE or (writer is Writer.UNKNOWN and idle_for_s >= LONG_AGO_S)
         if isinstance(self._file, OpenFile):
             self._file.update_path()
+        # A partition that reads only the late writes to a renamed log has no successor.
         if self._is_renamed:
-            patience_s = (writer is Writer.OPEN and rules.idle_s) or rules.rotate_wait_s
-            if not is_closed and idle_for_s < patience_s:
+            idle_timeout_s = (writer is Writer.OPEN and rules.idle_s) or rules.rotate_wait_s
+            if not is_closed and idle_for_s < idle_timeout_s:
                 return End.WAIT
             return self._leave(self._end_of(offset if is_closed else offset - tail, is_complete=is_closed), Next(None))
         is_ending = is_closed and not (self._is_endless and status.links)
-        seen = here and (here.key, here.size), is_closed
-        if not is_ending and seen == self._looked[0] and 0 <= now_s - self._looked[1] < rules.settle_s:
+        # Throttle the search for a successor while nothing changes at the log's path.
+        path_state = log_status and (log_status.key, log_status.size), is_closed
+        if not is_ending and path_state == self._looked[0] and 0 <= now_s - self._looked[1] < rules.settle_s:
             return End.WAIT
         is_complete = is_closed or (writer is Writer.UNKNOWN and not tail)
         end = self._end_of(offset if is_complete else offset - tail, is_complete=is_complete)
-        found = self._find_next(end)
-        if found.file is None:
-            self._looked = seen, now_s
-            return self._leave(end, found) if is_ending else End.WAIT
+        successor = self._find_next(end)
+        if successor.file is None:
+            self._looked = path_state, now_s
+            return self._leave(end, successor) if is_ending else End.WAIT
         if not is_closed:
-            is_newer = here is None or found.file.file.key != here.key or here.size > 0
+            is_newer = log_status is None or successor.file.file.key != log_status.key or log_status.size > 0
             self._newer_s = min(self._newer_s, now_s) if is_newer else math.inf
-            # While a writer changes over, its last rows in the old file come before its first ones in the new file.
+            # Give a writer time to switch files: its last rows in the old file precede its first rows in the new file.
             waited_s = max(now_s - self._newer_s, now_s - status.written_ns / 1e9)
             if not is_newer or waited_s < rules.settle_s:
-                self._looked = ((), 0.0) if is_newer else (seen, now_s)
-                found.file.close()
+                self._looked = ((), 0.0) if is_newer else (path_state, now_s)
+                successor.file.close()
                 return End.WAIT
-        return self._leave(end, found)
+        return self._leave(end, successor)
 
     def _end_of(self, offset: int, *, is_complete: bool = True) -> Position:
+        """Returns the position at which reading of the current file ends. A file must be open."""
         position = self.position(offset, is_complete=is_complete)
         assert position is not None
         return position
 
     def _leave(self, end: Position, following: Next) -> End:
-        """Goes on behind a file."""
+        """Leaves the current file at ``end``, and switches to the following file if any. Returns how to proceed."""
         self.pass_by(end, is_followed=following.file is not None)
         self._take_next(following)
         if self._file is None and not self._is_endless:
@@ -498,46 +545,54 @@ class Lineage:
         return End.NEXT if end.is_complete else End.LEFT
 
     def _leave_gone(self, offset: int, status: FileStatus) -> End:
-        """Goes on behind a file that was deleted while it had no descriptor, in its compressed copy if there is one."""
+        """Handles a file that was deleted while its descriptor was released, and returns how to proceed.
+
+        Reading continues in a compressed copy if there is one, and otherwise in the next file.
+        """
         assert self._file is not None
         has_more = self._file.has_more(offset, status)
         end = self._end_of(offset)
         if not self.packing and self._take_copy(self._file.reached(), offset):
             return End.AGAIN
         if has_more:
-            why = "the file was deleted while it was closed to stay within the open file limit (ulimit -n)"
-            self._lose(f"{shown(end.path)}, byte {offset:,}", why, "restore it")
+            reason = "the file was deleted while it was closed to stay within the open file limit (ulimit -n)"
+            self._lose(f"{shown(end.path)}, byte {offset:,}", reason, "restore it")
         return self._leave(end, self._find_next(end))
 
     def _start_again(self, offset: int) -> End:
-        """Goes on in a copy of the emptied file if there is one, and otherwise with what was written after that."""
+        """Handles the truncation of the current file, and returns how to proceed.
+
+        Reading continues in a copy if there is one, and otherwise with the data written after the truncation.
+        """
         file = self._file
         assert file is not None
-        emptied = msgspec.structs.replace(file.reached(), written_ns=self._written_ns)
+        last_verified = msgspec.structs.replace(file.reached(), written_ns=self._written_ns)
         end = self._end_of(offset)
-        self._files.empty(emptied)
-        if not self.packing and not self._is_copy and self._take_copy(emptied, offset):
+        self._files.empty(last_verified)
+        if not self.packing and not self._is_copy and self._take_copy(last_verified, offset):
             return End.AGAIN
-        if isinstance(file, OpenFile) and file.is_behind and not self._finder.is_there(emptied):
+        if isinstance(file, OpenFile) and file.is_behind and not self._finder.is_there(last_verified):
             self._lose(f"{shown(end.path)}, byte {offset:,}", "the file was truncated before it was read", _FIND_IT)
-        if emptied.offset == offset:
-            end = msgspec.structs.replace(end, check=emptied.check, checked=emptied.checked)
-        again = file.reopen()
-        here = status_of(self._path)
+        if last_verified.offset == offset:
+            end = msgspec.structs.replace(end, check=last_verified.check, checked=last_verified.checked)
+        reopened_file = file.reopen()
+        log_status = status_of(self._path)
         self._pass(end)
-        found = self._find_next(end) if here is not None and here.key == again.file.key else Next(None)
-        if found.file is not None:
-            again.close()
-        self._take_next(found if found.file is not None else Next(again))
+        successor = (
+            self._find_next(end) if log_status is not None and log_status.key == reopened_file.file.key else Next(None)
+        )
+        if successor.file is not None:
+            reopened_file.close()
+        self._take_next(successor if successor.file is not None else Next(reopened_file))
         return End.TRUNCATED
 
     def finish(self) -> None:
-        """Makes each file complete where it ends now, and the last one the end of the lineage."""
+        """Treats each file as complete at its current end, so that the partition ends after the last file."""
         self._is_endless = False
         self.is_last = True
 
     def close(self) -> None:
-        """Closes the present file."""
+        """Closes the current file."""
         if self._file is not None:
             self._file.close()
             self._file = None
@@ -545,10 +600,11 @@ class Lineage:
     # ---- replaying ----------------------------------------------------------------------------------
 
     def go_to(self, end: Position, *, is_at_start: bool) -> bool:
-        """Opens the file in which an earlier run has read up to a position. Returns whether that is another one.
+        """Opens, for a replay, the file that an earlier run read up to ``end``. Returns whether it switched files.
 
         Args:
-            is_at_start: nothing was read of the present file, which may thus be another one than in that run.
+            is_at_start: whether nothing was read from the current file yet, so that it may differ from the file that
+                the earlier run read.
         """
         if end.number == self.number and self._file is not None and not (is_at_start and end.offset):
             return False
@@ -567,14 +623,14 @@ class Lineage:
         elif file is not None:
             self._take(file)
         elif end.offset and not self._take_copy(end):
-            self._take(self._finder.find(end.head))  # if nobody saw what stood before the end
+            self._take(self._finder.find(end.head))  # the end may have no checksum, so match the first bytes only
         return True
 
     def pass_by(self, end: Position, *, is_followed: bool) -> None:
-        """Leaves the present file at a position.
+        """Reports the current file as read up to ``end``, and closes it.
 
         Args:
-            is_followed: by a newer file, and not by the same one after it was emptied.
+            is_followed: whether a newer file follows, rather than the same file after a truncation.
         """
         file = self._file
         if file is not None:
@@ -586,7 +642,7 @@ class Lineage:
         self._pass(end)
 
     def end_at(self, position: Position | None) -> None:
-        """Ends where an earlier run has found that nothing comes any more. What was written since is found anew."""
+        """Ends the partition where an earlier run found its end. A later scan discovers data written since."""
         position = position and msgspec.structs.replace(remounted(position), began=None, passed=None)
         self._last = position
         if self._file is not None and position is not None:
@@ -597,6 +653,7 @@ class Lineage:
     # ---- changing files -----------------------------------------------------------------------------
 
     def _pass(self, end: Position) -> None:
+        """Records the end position of the current file for the journal, and closes the file."""
         end = msgspec.structs.replace(end, passed=None)
         self._last = end
         self._began = self._began or end.head
@@ -604,13 +661,15 @@ class Lineage:
         self.number += 1
         self.close()
 
-    def _take_next(self, found: Next) -> None:
-        self._take(found.file)
-        if found.missing_before:
-            why = "the rotated file before this one was deleted or moved before it was read"
-            self._lose(f"{shown(found.missing_before)}", why, _FIND_IT)
+    def _take_next(self, successor: Next) -> None:
+        """Switches to the next file, if any, and reports a gap if a rotated file before it is missing."""
+        self._take(successor.file)
+        if successor.missing_before:
+            reason = "the rotated file before this one was deleted or moved before it was read"
+            self._lose(f"{shown(successor.missing_before)}", reason, _FIND_IT)
 
     def _take(self, file: OpenFile | None) -> None:
+        """Makes ``file`` the current file, and resets the per-file state. Does nothing for None."""
         if file is None:
             return
         if self._file is not None or self._last is not None:
@@ -628,7 +687,10 @@ class Lineage:
         self._files.take(self)
 
     def _unpack(self) -> None:
-        """Finds out whether the present file is compressed, or no input at all. An empty one does not show it."""
+        """Checks the format of the current file, and wraps it in a decompressor if it is compressed.
+
+        Does nothing while the file is empty.
+        """
         file = self._file
         rules = self._rules
         if rules.is_raw or file is None or isinstance(file, PackedFile) or not file.file.head_bytes:
@@ -638,9 +700,9 @@ class Lineage:
             check_content(file.path, content, rules.reader, is_named=self._found is None or content in TABLES)
             return
         self.packing = packing_of(file.path, head)
-        needed = 2 * memory_of(self.packing)
-        if large_window(self.packing) > WINDOW_FREE and 0 < rules.memory < needed:
-            remedy = f"give the stream one worker and --memory {show_size(needed)}, in Python mr.Local(memory=)"
+        memory_needed = 2 * memory_of(self.packing)
+        if large_window(self.packing) > WINDOW_FREE and 0 < rules.memory < memory_needed:
+            remedy = f"give the stream one worker and --memory {show_size(memory_needed)}, in Python mr.Local(memory=)"
             raise window_error(file.path, self.packing, remedy)
         if self.packing:
             self._file = PackedFile(file, self.packing, self._files.decompressors)
@@ -649,17 +711,18 @@ class Lineage:
         self._files.end(self)
         return End.FINISHED
 
-    def _lose(self, where: str, why: str, remedy: str) -> None:
+    def _lose(self, location: str, reason: str, remedy: str) -> None:
+        """Raises InputError for lost data, or only counts the gap if ``on_gap='skip'``."""
         if not self._rules.skips_gaps:
-            raise InputError(f"data lost: {where}: {why}: {remedy}, or continue without it: on_gap='skip'")
+            raise InputError(f"data lost: {location}: {reason}: {remedy}, or continue without it: on_gap='skip'")
         self._files.lose()
 
 
-def _before(blank: Position) -> Position:
-    """Returns the position behind which the files come that hold what was written since a log was empty."""
-    return blank.previous or _after(blank)
+def _before(empty_position: Position) -> Position:
+    """Returns the position from which to search for the files written since a log was empty."""
+    return empty_position.previous or _after(empty_position)
 
 
 def _after(position: Position) -> Position:
-    """Returns a position whose time leaves out the rotated files that were written up to its own."""
+    """Returns the position with its mtime advanced by 1 ns, so that searches exclude files written up to then."""
     return msgspec.structs.replace(position, written_ns=position.written_ns + 1)

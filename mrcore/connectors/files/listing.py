@@ -1,7 +1,7 @@
-"""Which files a folder or a pattern means now, in the order of a batch job.
+"""Lists the current files of a directory or a pattern, in the order in which a batch job reads them.
 
-The rules are those of a batch job (:mod:`mrcore.formats.discovery.inputs`), but what somebody may still be making is
-skipped, too (:mod:`mrcore.formats.discovery.skipping`).
+The rules are the same as for a batch job (:mod:`mrcore.formats.discovery.inputs`), except that files that another
+program may still be creating are also skipped (:mod:`mrcore.formats.discovery.skipping`).
 """
 
 from __future__ import annotations
@@ -24,36 +24,36 @@ if TYPE_CHECKING:
 
 
 def list_files(path: bytes, skipping: Skipping, *, is_bounded: bool) -> list[tuple[bytes, FileStatus]]:
-    """Returns the regular files that a folder or a pattern means, by the bytes of their paths.
+    """Returns the path and status of each regular file of a directory or a pattern, sorted bytewise by path.
 
     Args:
-        is_bounded: take just the files that a batch job takes, with the errors that it has.
+        is_bounded: whether to list exactly the files that a batch job would read, and raise the same errors.
 
     Raises:
-        InputError: a folder or file cannot be read. Its cause is a FileNotFoundError if it was removed just now.
+        InputError: a directory or file cannot be read. The cause is a FileNotFoundError if it was just removed.
     """
     if is_bounded:
         paths = [source.path for source in find_inputs((path,))]
     else:
         paths = sorted(walk_folder(path, skipping) if os.path.isdir(path) else expand_pattern(path, skipping))
         _check_epochs(paths)
-    found = [(each, status_of(each)) for each in paths]
-    return [(each, status) for each, status in found if status is not None and status.is_regular]
+    statuses = [(file_path, status_of(file_path)) for file_path in paths]
+    return [(file_path, status) for file_path, status in statuses if status is not None and status.is_regular]
 
 
-def covers(path: bytes, place: bytes, given: Iterable[str | bytes] = ()) -> bool:
-    """Whether files that come into a folder would be found. It need not be there yet.
+def covers(path: bytes, directory: bytes, reader_paths: Iterable[str | bytes] = ()) -> bool:
+    """Whether following ``path`` would discover files created in ``directory``, which need not exist yet.
 
     Args:
-        path: a folder or a pattern, absolute as the other one.
-        place: the folder.
-        given: the paths of the reader, with its options.
+        path: the absolute path of a followed directory or pattern.
+        directory: the absolute path of the directory to test.
+        reader_paths: the reader's paths, which carry its options.
     """
-    names = place.split(b"/")
-    skipping = Skipping(followed_paths(given, ()))
+    names = directory.split(b"/")
+    skipping = Skipping(followed_paths(reader_paths, ()))
     if os.path.isdir(path) or not glob.has_magic(path):
         parts = os.path.realpath(path).rstrip(b"/").split(b"/")
-        names = os.path.realpath(place).split(b"/")
+        names = os.path.realpath(directory).split(b"/")
         is_inside = names[: len(parts)] == parts
         below = names[len(parts) :]
     else:
@@ -66,7 +66,10 @@ def covers(path: bytes, place: bytes, given: Iterable[str | bytes] = ()) -> bool
 
 
 def _check_epochs(paths: list[bytes]) -> None:
-    """Checks that no stream merges these files, because nobody could tell which rows of the new ones were read."""
+    """Raises InputError if the files belong to the output of a stream that compacts its epochs.
+
+    It would be impossible to determine which rows of a compacted file were already read.
+    """
     for output in outputs_of(paths):
         if os.path.lexists(os.path.join(output, CURRENT)):
             raise InputError(

@@ -1,7 +1,7 @@
-"""Lets a stream go on after a crash although files are gone that its journal's epochs were made of.
+"""Lets a stream recover from a crash although input files of the epochs in its journal are gone.
 
-These epochs cannot be made again. So their partitions begin where the last epoch left them: what was published stays,
-and nothing repeats, but open windows lack the rows that these partitions got since the snapshot.
+These epochs cannot be replayed. So the affected partitions resume at their positions from the last epoch. Published
+output stays and nothing is repeated, but open windows lack the rows that these partitions read since the checkpoint.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ if TYPE_CHECKING:
 
 
 def lost_partitions(records: Sequence[Record], olddirs: Sequence[bytes]) -> dict[int, PartitionCut]:
-    """Returns the last cut of each partition whose epochs have read a file that is gone, by its number."""
-    last: dict[int, PartitionCut] = {}
-    reached: dict[tuple[int, Key], Position] = {}
+    """Returns, by partition number, the last journal entry of each partition whose replay needs a missing file."""
+    last_cuts: dict[int, PartitionCut] = {}
+    positions: dict[tuple[int, Key], Position] = {}
     for cut in [cut for record in records if isinstance(record, Epoch) for cut in record.partitions]:
-        last[cut.number] = cut
+        last_cuts[cut.number] = cut
         if (position := position_of(cut)) is not None:
-            reached |= {(cut.number, one.file.key): one for one in (*(position.passed or ()), position) if one.offset}
-    return {number: last[number] for (number, _), position in reached.items() if _is_gone(position, olddirs)}
+            positions |= {(cut.number, end.file.key): end for end in (*(position.passed or ()), position) if end.offset}
+    return {number: last_cuts[number] for (number, _), position in positions.items() if _is_gone(position, olddirs)}
 
 
 def without_lost(records: Sequence[Record], lost: dict[int, PartitionCut]) -> list[Record]:
-    """Returns records whose epochs read nothing of the lost partitions."""
-    made: list[Record] = []
-    begun: dict[int, None] = {}
+    """Returns the journal's records, rewritten so that a replay reads nothing from the lost partitions."""
+    new_records: list[Record] = []
+    seen_partitions: dict[int, None] = {}
     for record in records:
         cuts = []
         for cut in record.partitions:
@@ -44,23 +44,24 @@ def without_lost(records: Sequence[Record], lost: dict[int, PartitionCut]) -> li
                 cuts.append(cut)
             elif isinstance(record, Snapshot):
                 cuts.append(replace(lost[cut.number], future=()))
-            elif cut.number not in begun and lost[cut.number].state != "finished":
+            elif cut.number not in seen_partitions and lost[cut.number].state != "finished":
                 cuts.append(_beginning_at(lost[cut.number]))
-            begun[cut.number] = None
-        made.append(replace(record, partitions=tuple(cuts)))
-    return made
+            seen_partitions[cut.number] = None
+        new_records.append(replace(record, partitions=tuple(cuts)))
+    return new_records
 
 
 def _beginning_at(cut: PartitionCut) -> PartitionCut:
-    """Returns the first cut of a partition that begins where another cut is."""
+    """Returns a journal entry that starts a partition at the position of ``cut``, with no rows read."""
     encoded = cut.position
-    if (position := position_of(cut)) is not None:  # else it is an offset, at which reading begins anyway
+    if (position := position_of(cut)) is not None:  # otherwise it is a message offset, where reading starts anyway
         position = replace(position, began=None, passed=position.passed and ())
         encoded = msgspec.msgpack.encode(replace(position, began=position))
     return replace(cut, position=encoded, rows=0, lines=cut.lines and 0, future=(), skips=None)
 
 
 def _is_gone(position: Position, olddirs: Sequence[bytes]) -> bool:
+    """Whether neither the file of a position nor a copy of it can be found."""
     finder = LineageFinder(position.path, lambda status: True, olddirs)
     position = remounted(position)
     file = finder.find(position)

@@ -1,6 +1,6 @@
-"""Reads a file while others write to it, and notices when it is emptied, even if it has grown again.
+"""Reads a file that other processes write to, and detects truncation even if the file has grown again.
 
-For that, an open file remembers a place and what stands before it.
+To do so, an open file keeps an offset and a checksum of the bytes before it, and verifies the checksum after each read.
 """
 
 from __future__ import annotations
@@ -37,19 +37,19 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.descriptors import Descriptors
 
 LOOKS = 3
-"""How often a file is looked for before it is gone: somebody may rename it at that moment."""
+"""How many times to search for a file before treating it as deleted, since a search may race with a rename."""
 _ZEROS_BYTES = 256 << 10
 
 
 def open_file(path: bytes) -> OpenFile | None:
-    """Opens a regular file; None if there is no file.
+    """Opens a regular file. Returns None if it does not exist.
 
     Raises:
-        InputError: it cannot be read, or is something else.
+        InputError: the file cannot be read, or is not a regular file.
     """
     with reading(path):
         try:
-            fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)  # what became a pipe just now must not stop us
+            fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)  # do not block if the path has just become a pipe
         except FileNotFoundError:
             return None
     try:
@@ -62,7 +62,7 @@ def open_file(path: bytes) -> OpenFile | None:
 
 @contextlib.contextmanager
 def opened(path: bytes) -> Iterator[OpenFile | None]:
-    """Does what :func:`open_file` does, and closes the file after the block."""
+    """Yields the open file, or None if it does not exist, and closes it after the block."""
     file = open_file(path)
     try:
         yield file
@@ -72,7 +72,7 @@ def opened(path: bytes) -> Iterator[OpenFile | None]:
 
 
 def names_of(key: Key, folder: bytes) -> list[bytes]:
-    """Returns the names that a file has in a folder."""
+    """Returns the paths in a directory that refer to the file with the given key."""
     with reading(folder or b"."):
         try:
             entries = os.scandir(folder or b".")
@@ -84,23 +84,23 @@ def names_of(key: Key, folder: bytes) -> list[bytes]:
 
 
 class OpenFile:
-    """An open file, which it closes only if it is told to.
+    """An open file that detects truncation. It must be closed explicitly.
 
     Attributes:
-        path: where it was opened, without links.
-        file: which file it is.
-        is_gone: whether it was deleted while it had no descriptor. Nobody can read it any more.
-        padding: how many NUL bytes it begins with. A writer without ``O_APPEND`` leaves them when its log is emptied.
-        identified_ns: the last write to it before it was identified.
-        is_behind: whether the last read has filled its buffer, so that there was more.
+        path: the path at which it was opened, with links resolved.
+        file: the identity of the file.
+        is_gone: whether it was deleted while its descriptor was released, so that it can no longer be read.
+        padding: the number of leading NUL bytes. A writer without ``O_APPEND`` leaves them when its log is truncated.
+        identified_ns: its mtime when it was identified.
+        is_behind: whether the last read filled the buffer, which implies unread data.
     """
 
     def __init__(self, path: bytes, fd: int) -> None:
         self.path = path
         self.is_gone = False
         self._fd = fd
-        self._descriptors: Descriptors | None = None  # None: it keeps its own
-        self._rested: FileStatus | None = None  # as it was when it gave up its descriptor
+        self._descriptors: Descriptors | None = None  # None if the descriptor is not pooled
+        self._rested: FileStatus | None = None  # the status when the descriptor was released
         if not self.status().is_regular:
             raise not_followed(path)
         self.padding = 0
@@ -108,12 +108,15 @@ class OpenFile:
         self.identify()
 
     def identify(self) -> None:
-        """Takes the file as it is now. For one that was empty, so that nothing would show that it is emptied again."""
+        """Computes the file's identity and checksums from its current content.
+
+        Call it again for a file that was empty, since it had no checksum that could reveal a truncation.
+        """
         self.identified_ns = self.status().written_ns
         self.padding = self._count_padding()
         self.file = self._identify()
         self._place = self.padding + self.file.head_bytes
-        # the second: before the last offset that was reached
+        # The checksums of the bytes before the verified offset, and before the offset last passed to :meth:`reach`.
         self._before = self._check(self._place)
         self._seen = self._before
 
@@ -123,18 +126,18 @@ class OpenFile:
         return b"/proc/%d/fd/%d" % (os.getpid(), self.fd)
 
     def update_path(self) -> None:
-        """Takes the name that the file has now, or had last."""
+        """Updates ``path`` to the file's current name, or to its last name if it was deleted."""
         with contextlib.suppress(OSError):
             path = os.readlink(b"/proc/self/fd/%d" % self.fd)
             path = path if self.status().links else path.removesuffix(b" (deleted)")
             folder, name = os.path.split(self.path)
             if not self.is_gone and path != os.path.join(os.path.realpath(folder), name):
-                is_beside = os.path.dirname(path) == os.path.realpath(folder)
-                self.path = os.path.join(folder, os.path.basename(path)) if is_beside else path
+                is_same_directory = os.path.dirname(path) == os.path.realpath(folder)
+                self.path = os.path.join(folder, os.path.basename(path)) if is_same_directory else path
 
     @property
     def fd(self) -> int:
-        """Its descriptor, which is good until other files are read."""
+        """The descriptor, reopened if needed. It is valid only until other files are read."""
         if self._descriptors is not None:
             self._descriptors.use(self)
         if self._fd < 0:
@@ -142,12 +145,12 @@ class OpenFile:
         return self._fd
 
     def share(self, descriptors: Descriptors) -> None:
-        """Lets others have its descriptor while it is not read."""
+        """Adds the file to a pool, which may close its descriptor while other files are read."""
         self._descriptors = descriptors
         descriptors.use(self)
 
     def rest(self) -> None:
-        """Gives up the descriptor until the next read."""
+        """Closes the descriptor. The next read reopens the file."""
         if not self.is_gone:
             self._rested = self._status_of(self._fd)
         self.close()
@@ -161,7 +164,7 @@ class OpenFile:
             self._fd = -1
 
     def reopen(self) -> OpenFile:
-        """Returns the same file as it is now, with a descriptor of its own."""
+        """Returns a new object for the same file, with fresh checksums and its own descriptor."""
         return OpenFile(self.path, os.dup(self.fd))
 
     def status(self) -> FileStatus:
@@ -178,56 +181,63 @@ class OpenFile:
             raise read_error(self.path, error) from error
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
-        """Reads bytes into a buffer, and returns how many: 0 at the end, or if the file was emptied."""
+        """Reads into a buffer, and returns the number of bytes: 0 at the end, or if the file was truncated."""
         try:
             count = os.preadv(self.fd, [buffer], offset)
         except OSError as error:
             raise read_error(self.path, error) from error
-        if not self._place or not self._is_sound():  # bytes that are not identified could not be found again
+        if not self._place or not self._is_sound():  # without a checksum, the bytes could not be found again
             return 0
         self.is_behind = count == len(memoryview(buffer))
         return count
 
     def reach(self, offset: int) -> bool:
-        """Remembers what stands before an offset. Returns False if the file was emptied since the last call."""
-        before = self._check(offset)
+        """Saves a checksum of the bytes before an offset.
+
+        Returns False if the file was truncated since the last call.
+        """
+        checksum = self._check(offset)
         if self.is_gone:
             return True
-        if before[1] < min(offset, HEAD_BYTES) or not self._is_sound():
+        if checksum[1] < min(offset, HEAD_BYTES) or not self._is_sound():
             return False
         if offset >= self.padding + self.file.head_bytes:
+            # The file was short when it was identified, so hash more of its first bytes.
             if 0 < self.file.head_bytes < min(HEAD_BYTES, offset - self.padding):
                 file = self._identify()
                 self.file = file if self._is_sound() else self.file
             self._place = offset
-            self._before = before
-        self._seen = before
+            self._before = checksum
+        self._seen = checksum
         return True
 
     def reached(self) -> Position:
-        """Returns the place that is remembered, without a look at the file."""
+        """Returns the last position whose checksum was saved, without accessing the file."""
         return Position(self.file, self.path, self._place, *self._before, 0)
 
     def position(self, offset: int, *, is_complete: bool = False) -> Position:
-        """Returns the position behind what was read."""
-        before = UNSEEN
+        """Returns the position at an offset. It has no checksum if the file was truncated or is gone."""
+        checksum = UNSEEN
         if self.reach(offset) and not self.is_gone:
-            before = self._seen
-        return Position(self.file, self.path, offset, *before, self.status().written_ns, is_complete)
+            checksum = self._seen
+        return Position(self.file, self.path, offset, *checksum, self.status().written_ns, is_complete)
 
     def has(self, position: Position) -> bool:
-        """Whether this file begins as the one of a position did, and the same bytes stand before the offset."""
+        """Whether this file matches both checksums of a position: its first bytes, and the bytes before the offset."""
         return self.begins_as(position.file) and self._check(position.offset) == (position.check, position.checked)
 
     def begins_as(self, file: FileId) -> bool:
-        """Whether this file has the first bytes of another one. Those of 0.9.0 include the padding."""
+        """Whether this file starts with the same bytes as ``file``.
+
+        Checksums from release 0.9.0 include NUL padding.
+        """
         heads = [self._read(file.head_bytes, offset) for offset in dict.fromkeys([self.padding, 0])]
         return any((xxh3_64_intdigest(head), len(head)) == (file.head, file.head_bytes) for head in heads)
 
     def goes_on(self, position: Position) -> bool:
-        """Whether reading may go on behind a position in this same file.
+        """Whether reading can resume at a position that was taken in this file.
 
-        If nobody has seen what stands before the end of a complete file, a line must have ended there.
+        If the position is the end of a complete file and has no checksum, a line must end there.
         """
         if position.is_complete and position.checked < 0:
             is_whole = has_packed_name(self.path) or self.seems_whole(position.offset)
@@ -235,11 +245,11 @@ class OpenFile:
         return self.has(position)
 
     def has_more(self, offset: int, status: FileStatus) -> bool:
-        """Whether there is something behind an offset."""
+        """Whether the file has data after an offset."""
         return status.size > offset
 
     def seems_whole(self, offset: int) -> bool:
-        """Whether the file may be complete: a line, a table, or nothing at all ends at an offset."""
+        """Whether the file may be complete at an offset: it is 0, or follows a line feed or a format's trailer."""
         return not offset or self._read(8, max(0, offset - 8))[: min(8, offset)].endswith((b"\n", *TRAILERS))
 
     def has_end_mark(self, offset: int) -> bool:
@@ -247,9 +257,9 @@ class OpenFile:
         return self._read(8, max(0, offset - 8))[: min(8, offset)].endswith(tuple(TRAILERS))
 
     def _open_again(self) -> int:
-        """Returns a new descriptor; that of an empty file if this one is gone."""
-        for look in range(LOOKS):
-            for path in names_of(self.file.key, os.path.dirname(self.path)) if look else [self.path]:
+        """Reopens the file, even if renamed, and returns the descriptor; or opens ``/dev/null`` if the file is gone."""
+        for attempt in range(LOOKS):
+            for path in names_of(self.file.key, os.path.dirname(self.path)) if attempt else [self.path]:
                 with reading(path), contextlib.suppress(FileNotFoundError):
                     fd = open_apart(path, os.O_RDONLY | os.O_NONBLOCK)
                     if self._status_of(fd).key == self.file.key:
@@ -259,6 +269,7 @@ class OpenFile:
         return open_apart(os.devnull, os.O_RDONLY)
 
     def _identify(self) -> FileId:
+        """Returns the identity of the file, with a checksum of its first bytes after any NUL padding."""
         status = self.status()
         head = self._read(HEAD_BYTES, self.padding)
         return FileId(status.device, status.inode, status.born_ns, xxh3_64_intdigest(head), len(head))
@@ -282,13 +293,14 @@ class OpenFile:
             offset += len(piece)
 
     def _is_sound(self) -> bool:
+        """Whether the saved checksum still matches the file. A mismatch means that it was truncated or overwritten."""
         return self._check(self._place) == self._before
 
     def _check(self, offset: int) -> tuple[int, int]:
-        """Returns the check of the bytes before an offset, and how many bytes there are."""
+        """Returns the checksum of up to ``HEAD_BYTES`` bytes before an offset, and the number of bytes hashed."""
         size = min(offset, HEAD_BYTES)
-        before = self._read(size, offset - size)
-        return xxh3_64_intdigest(before), len(before)
+        data = self._read(size, offset - size)
+        return xxh3_64_intdigest(data), len(data)
 
     def _read(self, size: int, offset: int) -> bytes:
         try:

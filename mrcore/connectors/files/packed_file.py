@@ -1,7 +1,7 @@
-"""Reads the text of a compressed file, to which others may still write.
+"""Reads the content of a compressed file that other processes may still be writing.
 
-Nobody can begin in the middle of compressed data. So whoever leaves such a file in order to read others must keep a
-decompressor with its memory, or begin anew later. :class:`Decompressors` keeps as many as fit.
+Decompression cannot start in the middle of a file. So a worker that switches to other files must keep the decompressor
+in memory, or start over later. :class:`Decompressors` keeps as many as fit in its budget.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.open_file import OpenFile
 
 MEMORY_MAX = 64 << 20
-"""Bytes that the decompressors of a stream take, unless a single one needs more."""
+"""The memory budget in bytes for a stream's decompressors. A single decompressor may exceed it."""
 
 
 class Decompressors:
-    """Lets the files that were read last keep their decompressors.
+    """Limits the memory of decompressors by evicting those of the least recently read files.
 
     Attributes:
-        is_short: whether a file has had to give up its own.
+        is_short: whether a decompressor has ever been evicted.
     """
 
     def __init__(self, memory: int = MEMORY_MAX) -> None:
@@ -35,7 +35,7 @@ class Decompressors:
         self.is_short = False
 
     def use(self, file: PackedFile, memory: int) -> None:
-        """Says that a file is read. Others may lose their decompressors for that."""
+        """Marks a file as most recently used, and evicts other decompressors until its ``memory`` bytes fit."""
         self._files.pop(file, None)
         while self._files and sum(self._files.values()) + memory > self._memory:
             next(iter(self._files)).leave()
@@ -43,14 +43,15 @@ class Decompressors:
         self._files[file] = memory
 
     def forget(self, file: PackedFile) -> None:
-        """Says that a file has no decompressor any more."""
+        """Removes a file whose decompressor was released from the pool."""
         self._files.pop(file, None)
 
 
 class PackedFile:
-    """An open compressed file, with the members of :class:`mrcore.connectors.files.open_file.OpenFile`.
+    """An open compressed file, with the interface of :class:`mrcore.connectors.files.open_file.OpenFile`.
 
-    All offsets are those of the text. A position also has that in the file, for those who do not decompress.
+    All offsets refer to the uncompressed data. A position also holds the compressed offset, for code that does not
+    decompress.
     """
 
     def __init__(self, file: OpenFile, packing: str, decompressors: Decompressors) -> None:
@@ -58,43 +59,43 @@ class PackedFile:
         self._packing = packing
         self._decompressors = decompressors
         self._text: Decompressor | None = None
-        # compressed bytes that the decompressor has taken, and those that any one has
+        # The compressed bytes consumed by the current decompressor, and the maximum over all decompressors so far.
         self._taken = 0
         self._seen = 0
-        # text of the last read, because the next one may want a part of it again
+        # The data of the last read and its offset, because the next read may request part of it again.
         self._held = b""
         self._at = 0
-        self._again = 0  # text that was decompressed a second time
+        self._again = 0  # the number of bytes decompressed again after the last restart
 
     @property
     def path(self) -> bytes:
-        """Where it was opened."""
+        """The path at which the file was opened."""
         return self._packed.path
 
     @property
     def file(self) -> FileId:
-        """Which file it is."""
+        """The identity of the file."""
         return self._packed.file
 
     @property
     def fd(self) -> int:
-        """Its descriptor, which is good until other files are read."""
+        """The descriptor, which is valid only until other files are read."""
         return self._packed.fd
 
     @property
     def is_gone(self) -> bool:
-        """Whether it was deleted while it had no descriptor."""
+        """Whether the file was deleted while its descriptor was released."""
         return self._packed.is_gone
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """Whether to read on here, although others are behind.
+        """Whether the worker should keep reading this file, even if other partitions lag.
 
-        Where decompressors are short, each return costs all of the text up to here. With as much text read on as was
-        read again, the sum of these costs is no more than that of reading the file a few times.
+        When decompressors are being evicted, each return to the file decompresses it again from the start. Reading at
+        least as many new bytes as were repeated bounds the total cost to a few passes over the file.
         """
-        is_behind = self._at + len(self._held) < 2 * self._again
-        return self._text is not None and self._decompressors.is_short and is_behind
+        is_unamortized = self._at + len(self._held) < 2 * self._again
+        return self._text is not None and self._decompressors.is_short and is_unamortized
 
     def close(self) -> None:
         """Closes the file."""
@@ -102,14 +103,14 @@ class PackedFile:
         self._packed.close()
 
     def leave(self) -> None:
-        """Gives up the decompressor. The next read begins at the beginning."""
+        """Releases the decompressor. The next read decompresses from the start of the file."""
         self._decompressors.forget(self)
         self._text = None
         self._held = b""
         self._at = 0
 
     def reopen(self) -> OpenFile:
-        """Returns the same file as it is now, with a descriptor of its own."""
+        """Returns a new object for the same raw file, with fresh checksums and its own descriptor."""
         return self._packed.reopen()
 
     def status(self) -> FileStatus:
@@ -117,10 +118,10 @@ class PackedFile:
         return self._packed.status()
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
-        """Reads text into a buffer, and returns how many bytes: 0 at the end, or if the file was emptied.
+        """Decompresses into a buffer, and returns the number of bytes: 0 at the end, or if the file was truncated.
 
         Raises:
-            InputError: the data is damaged.
+            InputError: the data is corrupt.
         """
         if self._text is None or offset < self._at:
             self._text = Decompressor(self._take, self._packing, self.path, may_grow=True)
@@ -141,7 +142,7 @@ class PackedFile:
         return count
 
     def _pass(self, view: memoryview, offset: int) -> None:
-        """Goes on to an offset, and leaves in memory what was read behind it."""
+        """Discards the data up to an offset, keeping any buffered data after it. ``view`` is scratch space."""
         assert self._text is not None
         while self._at + len(self._held) < offset:
             self._at += len(self._held)
@@ -153,17 +154,18 @@ class PackedFile:
         self._at = offset
 
     def _take(self, view: memoryview) -> int:
+        """Reads the next compressed bytes into ``view``, and returns their number."""
         count = self._packed.read_into(view, self._taken)
         self._taken += count
         self._seen = max(self._seen, self._taken)
         return count
 
     def has_more(self, offset: int, status: FileStatus) -> bool:
-        """Whether there is more than was read when there was no text behind an offset."""
+        """Whether the file has compressed bytes that have not been consumed. ``offset`` is ignored."""
         return status.size > (self._taken if self.is_gone else self._seen)
 
     def seems_whole(self, offset: int) -> bool:
-        """Whether the file may be complete as it is. If its data ends too early, it is not."""
+        """Whether the file may be complete, which it is not if the compressed stream ends prematurely."""
         return self._text is None or not self._text.is_cut
 
     def has_end_mark(self, offset: int) -> bool:
@@ -171,29 +173,29 @@ class PackedFile:
         return self.seems_whole(offset)
 
     def reach(self, offset: int) -> bool:
-        """Remembers what was read. Returns False if the file was emptied since the last call."""
+        """Saves a checksum of the last bytes consumed. Returns False if the file was truncated since the last call."""
         return self._packed.reach(self._seen)
 
     def reached(self) -> Position:
-        """Returns the place that is remembered, without a look at the file."""
+        """Returns the last position whose checksum was saved, without accessing the file."""
         return self._packed.reached()
 
     def position(self, offset: int, *, is_complete: bool = False) -> Position:
-        """Returns the position behind what was read.
+        """Returns the position at an offset of the uncompressed data.
 
         Raises:
-            InputError: the file is complete, but its data ends too early.
+            InputError: the file is complete, but the compressed stream ends prematurely.
         """
         if is_complete and self._text is not None and self._text.is_cut:
             raise self._text.damaged(EOFError())
         return msgspec.structs.replace(self._packed.position(self._seen, is_complete=is_complete), inner=offset)
 
     def go_on(self, position: Position) -> int:
-        """Returns the offset at which to go on behind a position in this file."""
+        """Prepares to resume at a position in this file, and returns the uncompressed offset to read from."""
         self._seen = position.offset
         if position.inner >= 0 or not position.offset:
             return max(0, position.inner)
-        # nobody has seen the text before it
+        # The position has only a compressed offset, so decompress up to there and count the bytes.
         left = position.offset
         size = 0
         buffer = bytearray(1 << 20)
@@ -211,7 +213,7 @@ class PackedFile:
 
     @property
     def padding(self) -> int:
-        """How many NUL bytes the text begins with. Cost: these are decompressed."""
+        """The number of leading NUL bytes in the uncompressed data. Counting them decompresses them."""
         if self._text is not None and not self._at and self._held[:1] not in (b"", b"\0"):
             return 0
         self.leave()  # so that only one decompressor takes memory

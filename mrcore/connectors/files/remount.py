@@ -1,7 +1,7 @@
-"""Translates stored positions after a file system was mounted again.
+"""Translates stored positions after a file system was remounted.
 
-NFS, FUSE and overlay mounts get their device number when they are mounted, and some give new inode numbers, too.
-Without birth times, the device is a part of a file's key, so every file would look new.
+NFS, FUSE and overlay mounts get their device number when they are mounted, and some also assign new inode numbers.
+Without birth times, the device is part of a file's key, so every file would appear to be new.
 """
 
 from __future__ import annotations
@@ -16,7 +16,10 @@ from mrcore.connectors.files.open_file import opened
 
 
 def remounted(position: Position) -> Position:
-    """Returns a position with the numbers that its file has now. Cost: one system call, unless the file has moved."""
+    """Returns a position with its file's current device and inode numbers, which a remount may have changed.
+
+    It takes one system call, unless the file has moved.
+    """
     file = position.file
     status = status_of(position.path)
     if status is None and not file.born_ns:
@@ -30,23 +33,26 @@ def remounted(position: Position) -> Position:
 
 
 def remounted_key(key: Key, path: bytes) -> Key:
-    """Returns what a file or folder is known by now, which is on the same device as a path or its folder."""
+    """Returns a file or directory key with the current device number of ``path``, or of its parent directory.
+
+    A key with a birth time contains no device number, and is returned unchanged.
+    """
     status = None if key[1] > 0 else status_of(path) or status_of(os.path.dirname(path) or b".")
     return key if status is None else (key[0], -status.device)
 
 
 def _status_beside(position: Position) -> FileStatus | None:
-    """Returns the status of the file under another name, or else that of its folder, whose device may differ."""
+    """Returns the status of a position's renamed file, or else of its directory, whose device number may differ."""
     folder = os.path.dirname(position.path) or b"."
     status = status_of(folder)
     if status is not None and status.device != position.file.device:
         with contextlib.suppress(OSError), os.scandir(folder) as entries:
-            return next((status_of(one.path) for one in entries if one.inode() == position.file.inode), status)
+            return next((status_of(entry.path) for entry in entries if entry.inode() == position.file.inode), status)
     return status
 
 
 def _is_same(position: Position, status: FileStatus) -> bool:
-    """Whether the file at the path of a position is unchanged, or holds what was read."""
+    """Whether the file at a position's path has the same size and mtime, or matches the position's checksums."""
     if (status.size, status.written_ns) == (position.offset, position.written_ns):
         return True
     with opened(position.path) as file:
