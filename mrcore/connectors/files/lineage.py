@@ -308,14 +308,15 @@ class Lineage:
 
     def _take_copy(self, position: Position, size_min: int = 0) -> bool:
         """Switches to a plain or compressed copy of a position's file. Returns whether a copy was found."""
-        found = self._finder.find_copy(position, size_min)
-        if found is None:
+        copy = self._finder.find_copy(position, size_min)
+        if copy is None:
             return False
-        self._take(found[0])
+        file, match = copy
+        self._take(file)
         self._unpack()
         self._is_copy = True
         self._original = position.file.key
-        if found[1] is Match.LONGER:
+        if match is Match.LONGER:
             self._files.replace(position)
         return True
 
@@ -433,7 +434,9 @@ class Lineage:
             if (self._last is not None or self._is_endless) and (is_due or os.path.exists(self._path)):
                 self._looked = (), now_s
                 self._take_next(self._find_next(self._last))
-            return End.AGAIN if self._file else End.WAIT if self._is_endless else self._finish()
+            if self._file:
+                return End.AGAIN
+            return End.WAIT if self._is_endless else self._finish()
         status = file.status()
         if not file.reach(offset):
             return self._start_again(offset - tail)
