@@ -1,7 +1,7 @@
-"""Watches renamed logs that their lineages have left, because a writer may still append to them.
+"""Watches renamed logs after their readers have moved on, because a writer may still append to them.
 
-A lineage goes on as soon as a newer file has rows. What comes to the old file after that is read by a partition of its
-own. That partition ends when the file rests, so that it holds no windows, and is found again when the file grows.
+A log's reader moves on as soon as a newer file has rows. A separate partition reads later writes to the old file. That
+partition ends when the file is idle, so that it does not hold back the watermark, and restarts when the file grows.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.files.descriptors import Descriptors
 
 KEPT = {Writer.NONE: 1, Writer.UNKNOWN: 8}
-"""How many renamed files of one log are watched, by what is known of their writers. Open ones always are."""
+"""How many renamed files of one log are watched, by writer status. Files open for writing are always watched."""
 _NAME = re.compile(rb"(?s)(.*) \(rotated, inode \d+\)")
 
 
 def log_of(origin: bytes) -> bytes | None:
-    """Returns the log whose renamed file a partition reads; None: the partition is an ordinary one."""
-    found = _NAME.fullmatch(origin)
-    return found[1] if found else None
+    """Returns the log's path if ``origin`` names the partition of one of its renamed files, and otherwise None."""
+    match = _NAME.fullmatch(origin)
+    return match[1] if match else None
 
 
 class Renamed(msgspec.Struct):
@@ -39,9 +39,9 @@ class Renamed(msgspec.Struct):
 
     Attributes:
         origin: the name of its partition.
-        position: how far it was read. It is complete if nobody had the file open then.
-        file: None: it is gone.
-        seen: its size, and whether it had no writer, when its partition was last begun; None: it never was.
+        position: how far it was read. It is marked complete if no process had the file open at that time.
+        file: the open file, or None if it is gone.
+        seen: its size, and whether it had no writer, when its partition last started; None if it never started.
     """
 
     origin: bytes
@@ -51,10 +51,10 @@ class Renamed(msgspec.Struct):
 
 
 class RenamedLogs:
-    """Keeps the files open, so that they can be read even after compression has deleted them.
+    """Keeps renamed logs open, so that late writes can be read even after compression has deleted the files.
 
     Attributes:
-        has_news: whether a file with a writer was added since the last look.
+        has_news: whether a file that still has a writer was added since the last scan.
     """
 
     def __init__(self, writers: Writers, descriptors: Descriptors, olddirs: Sequence[bytes]) -> None:
@@ -79,61 +79,68 @@ class RenamedLogs:
             self.has_news |= not position.is_complete
 
     def advance(self, position: Position) -> Position:
-        """Takes note of how far a file was read, and returns the furthest position: a replay has no order."""
-        one = self._logs.get(position.file.key)
-        if one is None:
+        """Records how far a file was read, and returns its furthest position. A replay may report them out of order."""
+        renamed = self._logs.get(position.file.key)
+        if renamed is None:
             return position
-        if position.offset >= one.position.offset:
-            one.position = position
-        return one.position
+        if position.offset >= renamed.position.offset:
+            renamed.position = position
+        return renamed.position
 
     def position_of(self, origin: bytes) -> Position | None:
-        """Returns how far the file of a partition was read; None: it is no partition of a watched file."""
-        return next((one.position for one in self._logs.values() if one.origin == origin), None)
+        """Returns how far a partition's renamed file was read, or None if the partition has no watched file."""
+        return next((renamed.position for renamed in self._logs.values() if renamed.origin == origin), None)
 
     def end(self, origin: bytes) -> None:
-        """Takes note that a partition has ended. If its file is gone, it has read what there was in a copy."""
+        """Records that a partition has ended. If its file is gone, stops watching it: any copy has now been read."""
         if log_of(origin) is not None:
-            self._logs = {key: one for key, one in self._logs.items() if one.origin != origin or one.file is not None}
+            self._logs = {
+                key: renamed
+                for key, renamed in self._logs.items()
+                if renamed.origin != origin or renamed.file is not None
+            }
 
     def forget(self, key: Key) -> None:
         """Stops watching a file."""
-        if (one := self._logs.pop(key, None)) is not None and one.file is not None:
-            one.file.close()
+        if (renamed := self._logs.pop(key, None)) is not None and renamed.file is not None:
+            renamed.file.close()
 
-    def look(self, at_work: Container[bytes], now_s: float, *, is_last: bool) -> list[Renamed]:
-        """Returns the files for which a partition is to begin, and forgets those to which nothing comes any more."""
-        due = list[Renamed]()
-        newer = dict[bytes | None, int]()
+    def look(self, active_origins: Container[bytes], now_s: float, *, is_last: bool) -> list[Renamed]:
+        """Returns the renamed files that need a new partition, and stops watching files that will not grow again."""
+        to_read = list[Renamed]()
+        count_by_log = dict[bytes | None, int]()
         self.has_news = False
-        for key, one in reversed(list(self._logs.items())):
-            rank = newer.get(log_of(one.origin), 0) + 1
-            newer[log_of(one.origin)] = rank
-            if one.origin in at_work:
+        for key, renamed in reversed(list(self._logs.items())):
+            rank = count_by_log.get(log_of(renamed.origin), 0) + 1
+            count_by_log[log_of(renamed.origin)] = rank
+            if renamed.origin in active_origins:
                 continue
-            if one.file is None:  # its partition looks for a compressed copy
-                due.append(one)
+            if renamed.file is None:  # its partition searches for a compressed copy
+                to_read.append(renamed)
                 continue
-            writer = self._writers.of(one.file.fd, one.position.file.device)  # first: it may write, and then close
-            status = one.file.status()
+            # Check for a writer before reading the size, because it may write and then close in between.
+            writer = self._writers.of(renamed.file.fd, renamed.position.file.device)
+            status = renamed.file.status()
             is_closed = writer is Writer.NONE or (writer is Writer.UNKNOWN and _is_old(status, now_s))
-            seen = status.size, is_closed or is_last
-            has_more = status.size > one.position.offset
-            if seen != one.seen and (has_more or not (one.seen or seen[1] or one.position.is_complete)):
-                due.append(one)
-                one.seen = seen
-            elif status.size < one.position.offset or (is_closed and (not status.links or rank > KEPT[writer])):
+            file_state = status.size, is_closed or is_last
+            has_more = status.size > renamed.position.offset
+            if file_state != renamed.seen and (
+                has_more or not (renamed.seen or file_state[1] or renamed.position.is_complete)
+            ):
+                to_read.append(renamed)
+                renamed.seen = file_state
+            elif status.size < renamed.position.offset or (is_closed and (not status.links or rank > KEPT[writer])):
                 self.forget(key)
             elif is_closed and not has_more:
-                one.position = msgspec.structs.replace(one.position, is_complete=True)
-        return due[::-1]
+                renamed.position = msgspec.structs.replace(renamed.position, is_complete=True)
+        return to_read[::-1]
 
     def state(self) -> list[tuple[bytes, Position]]:
         """Returns the log and the position of each file, for :meth:`restore`."""
-        return [(log_of(one.origin) or b"", one.position) for one in self._logs.values()]
+        return [(log_of(renamed.origin) or b"", renamed.position) for renamed in self._logs.values()]
 
     def restore(self, state: Iterable[tuple[bytes, Position]]) -> None:
-        """Watches the files of the program's last life."""
+        """Resumes watching the files that :meth:`state` returned in the previous run."""
         for log, position in state:
             self.add(log, position)
 
@@ -143,6 +150,7 @@ class RenamedLogs:
             self.forget(key)
 
     def _open(self, log: bytes, position: Position, handle: bytes) -> OpenFile | None:
+        """Opens a renamed file through its ``/proc`` handle or by searching for it. Returns None if it is gone."""
         file = open_handle(handle, position) or LineageFinder(log, lambda status: True, self._olddirs).find(position)
         if file is not None:
             file.share(self._descriptors)
@@ -150,7 +158,7 @@ class RenamedLogs:
 
 
 def open_handle(handle: bytes, position: Position) -> OpenFile | None:
-    """Opens the file of a position through a descriptor of some process; None: that has been closed."""
+    """Opens a position's file through a ``/proc/PID/fd`` path. Returns None if that descriptor has been closed."""
     try:
         file = open_file(handle) if handle else None
     except InputError:

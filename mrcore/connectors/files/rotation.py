@@ -1,8 +1,8 @@
-"""What rotation makes of the name of a log, and in which order the rotated files came.
+"""Parses the names of rotated logs, and orders the files by age.
 
 Rotation inserts a number or a date into the name, at its end or before its extension, may add another extension, and
 may compress the file: ``app.log.1``, ``app.1.log``, ``app.log-20260101.old``, ``app.log.2.gz``. A name is only a hint,
-because ``app.2.log`` may as well be the log of another program. What a file is and holds decides whether it was read.
+because ``app.2.log`` may also be the log of another program. A file's identity and content decide whether it was read.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
 TEMPORARY = b".tmp"
-"""What logrotate's ``renamecopy`` adds to the name of a log until it has copied it."""
+"""The suffix that logrotate's ``renamecopy`` adds to the name of a log until it has copied it."""
 
 _DATE = rb"[._-]\d{4}-?\d\d-?\d\d[\dT:._-]*"
 _ADDED = re.compile(rb"(?:" + _DATE + rb"|\.\d{1,5}|\.old)$")
@@ -37,13 +37,14 @@ _LISTINGS_MAX = 5
 
 
 class Rotated(NamedTuple):
-    """A file whose name may be made of that of a log.
+    """A file whose name suggests that it is a rotated log.
 
     Attributes:
-        scheme: its folder, and its name without numbers and compression. One configuration gives one scheme.
-        numbers: those that rotation has put into the name.
-        is_numbered: they count rotations, and are no date.
-        is_usual: hardly anything but rotation makes such a name.
+        scheme: its directory, and its name without numbers and compression suffix. All files from one rotation
+            configuration have the same scheme.
+        numbers: the numbers that rotation put into the name.
+        is_numbered: whether the number counts rotations, rather than being a date.
+        is_usual: whether the name has a standard form that almost only rotation produces.
     """
 
     path: bytes
@@ -56,36 +57,39 @@ class Rotated(NamedTuple):
 
     @property
     def is_dated(self) -> bool:
-        """Whether the name has as many digits as a date, or digits behind a separator at its end."""
+        """Whether the name has as many digits as a date, or ends with a separator followed by digits."""
         name = self.scheme[1]
         digits = sum([len(str(number)) for number in self.numbers])
         return digits >= 6 or (digits > 0 and name.rstrip(b"/").endswith((b"-", b".", b"_")))
 
     @property
     def is_likely(self) -> bool:
-        """Whether the name is more than that of a sibling, such as ``app2.log`` beside ``app.log``."""
+        """Whether the name suggests rotation rather than a separate log, such as ``app2.log`` next to ``app.log``."""
         return self.is_packed or self.is_usual or self.is_numbered or self.is_dated
 
     @property
     def is_unfinished(self) -> bool:
-        """Whether it is compressed, and its original is still there, so that it may lack its end."""
+        """Whether compression may still be in progress: the file is compressed, and its original still exists."""
         return self.is_packed and os.path.lexists(os.path.splitext(self.path)[0])
 
 
 def original_names(path: bytes) -> tuple[bytes, ...]:
-    """Returns the paths that a file may have had before it was compressed, and before it got a usual number or date."""
+    """Returns the path without a compression suffix, followed by the path without its rotation number or date.
+
+    The second path is omitted if the name has no standard number or date.
+    """
     if has_packed_name(path):
         path = os.path.splitext(path)[0]
     folder, name = os.path.split(path)
     for pattern in (_ADDED, _INSERTED):
-        before = pattern.sub(b"", name)
-        if before not in (b"", name):
-            return path, os.path.join(folder, before)
+        original_name = pattern.sub(b"", name)
+        if original_name not in (b"", name):
+            return path, os.path.join(folder, original_name)
     return (path,)
 
 
 def is_rotated_name(path: bytes) -> bool:
-    """Whether a path is that of a rotated log, so that the next file to have it does not continue this one."""
+    """Whether a path names a rotated log, so that the next file at that path does not continue the current file."""
     if has_packed_name(path):
         return True
     names = original_names(path)
@@ -93,21 +97,24 @@ def is_rotated_name(path: bytes) -> bool:
 
 
 def has_log_name(path: bytes) -> bool:
-    """Whether a file is called as logs are."""
+    """Whether a file name has ``log``, ``out`` or ``err`` as one of its components."""
     return _LOG.search(os.path.basename(path)) is not None
 
 
 @functools.lru_cache(maxsize=4096)
 def stem_of(name: bytes) -> bytes:
-    """Returns what all rotated names of a log begin with."""
+    """Returns a log's name without its extension, which is the prefix of all its rotated names."""
     return _EXTENSION.sub(b"", name)
 
 
 def split_rotated(log: bytes, name: bytes) -> tuple[bytes, bytes, bytes] | None:
-    """Returns what stands before, in and behind the part that rotation has put into a name; None: it has not.
+    """Splits ``name`` into a prefix, the part that rotation inserted, and a suffix.
+
+    Returns None if it is not a rotated name of the log.
 
     Args:
-        log, name: without folders, and the second one without the extension of a compressed file.
+        log: the file name of the log, without directories.
+        name: the file name to split, without directories and compression suffix.
     """
     stem = stem_of(log)
     if name.startswith(log):
@@ -122,21 +129,23 @@ def split_rotated(log: bytes, name: bytes) -> tuple[bytes, bytes, bytes] | None:
 
 
 def rotated_file(log: bytes, path: bytes, status: FileStatus | None = None) -> Rotated | None:
-    """Returns a file as a rotated one of the log with this name; None: it cannot be one, or is not there."""
+    """Parses ``path`` as a rotated file of the log named ``log``. Returns None if it is not one, or does not exist."""
     folder, name = os.path.split(path)
-    plain, extension = os.path.splitext(name)
+    uncompressed_name, extension = os.path.splitext(name)
     if name == log and status is None:
         return None
-    is_packed = split_rotated(log, plain) is not None and not extension[1:].isdigit() and is_compressed(path)
-    parts = split_rotated(log, plain if is_packed else name)
+    is_packed = (
+        split_rotated(log, uncompressed_name) is not None and not extension[1:].isdigit() and is_compressed(path)
+    )
+    parts = split_rotated(log, uncompressed_name if is_packed else name)
     status = parts and (status or status_of(path))
     if parts is None or not status or not status.is_regular:
         return None
-    before, added, behind = parts
+    prefix, added, suffix = parts
     digits = _DIGITS.findall(added)
     is_numbered = len(digits) == 1 and _NUMBER.match(added) is not None and len(digits[0]) <= 5
-    is_usual = _ADDED.fullmatch(added) is not None and not (behind and is_numbered)
-    scheme = folder, before + _DIGITS.sub(b"/", added) + behind
+    is_usual = _ADDED.fullmatch(added) is not None and not (suffix and is_numbered)
+    scheme = folder, prefix + _DIGITS.sub(b"/", added) + suffix
     return Rotated(path, status, is_packed, scheme, tuple(map(int, digits)), is_numbered, is_usual)
 
 
@@ -150,7 +159,7 @@ def is_compressed(path: bytes) -> bool:
         return False
     try:
         return packing_of(path, os.pread(fd, HEAD_BYTES, 0)) not in ("", *UNICODE)
-    except InputError:  # in a format that we cannot read
+    except InputError:  # compressed in an unsupported format
         return True
     except OSError:
         return False
@@ -159,39 +168,42 @@ def is_compressed(path: bytes) -> bool:
 
 
 def rotated_in(folder: bytes, log: bytes) -> list[Rotated]:
-    """Returns the files of a folder that may be rotated ones of the log with this name.
+    """Returns the files in a directory that may be rotated files of the log named ``log``.
 
     Raises:
-        InputError: the folder cannot be read.
+        InputError: the directory cannot be read.
     """
     stem = stem_of(log)
-    found = list[Rotated]()
+    files = list[Rotated]()
     for _ in range(_LISTINGS_MAX):  # a file that is renamed during a listing may be missing from it
-        before = status_of(folder or b".")
+        status_before = status_of(folder or b".")
         with reading(folder or b"."), contextlib.suppress(FileNotFoundError):
             paths = [os.path.join(folder, name) for name in os.listdir(folder or b".") if name.startswith(stem)]
-            found = [file for path in paths if (file := rotated_file(log, path)) is not None]
-        if status_of(folder or b".") == before:
+            files = [file for path in paths if (file := rotated_file(log, path)) is not None]
+        if status_of(folder or b".") == status_before:
             break
-    return found
+    return files
 
 
 def in_order(files: Iterable[Rotated]) -> list[Rotated]:
-    """Returns rotated files, the oldest first.
+    """Returns rotated files, oldest first.
 
-    Within one scheme the names decide, because a writer may have kept an older file after newer ones were complete.
-    Other tools count upwards, or write dates that do not sort: where times contradict the names, the times decide.
+    Files with one naming scheme are ordered by name, because a writer may have kept writing to an older file after
+    newer files were complete. But some tools count upwards, or write dates that do not sort. So if the timestamps
+    contradict the names, the files are ordered by mtime.
     """
-    by_name = sorted(files, key=lambda one: (-one.numbers[0],) if one.is_numbered else (*one.numbers, one.is_packed))
-    wrong = [_is_older(later, earlier) for earlier, later in itertools.pairwise(by_name)]
-    is_contradicted = all(wrong) if all(one.is_numbered for one in by_name) else any(wrong)
-    if is_contradicted or len({one.scheme for one in by_name}) > 1:
-        return sorted(by_name, key=lambda one: one.status.written_ns)
+    by_name = sorted(
+        files, key=lambda file: (-file.numbers[0],) if file.is_numbered else (*file.numbers, file.is_packed)
+    )
+    inversions = [_is_older(later, earlier) for earlier, later in itertools.pairwise(by_name)]
+    is_contradicted = all(inversions) if all(file.is_numbered for file in by_name) else any(inversions)
+    if is_contradicted or len({file.scheme for file in by_name}) > 1:
+        return sorted(by_name, key=lambda file: file.status.written_ns)
     return by_name
 
 
 def _is_older(file: Rotated, other: Rotated) -> bool:
-    """Whether the times of a file show that it came before another one."""
+    """Whether the timestamps show that ``file`` is older than ``other``."""
     if file.is_packed != other.is_packed:
         return file.is_packed and file.status.written_ns < other.status.written_ns
     return file.status.written_ns < other.status.written_ns and file.status.born_ns <= other.status.born_ns

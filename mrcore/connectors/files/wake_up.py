@@ -1,7 +1,7 @@
-"""Tells when it is worth while to look at files again (Linux, inotify(7)).
+"""Signals file changes with Linux's inotify(7), so that a stream knows when to poll its files.
 
-It only saves waiting. The system may refuse a watch, drops events when too many come, and does not see what other
-machines write to a network file system. So whoever follows files looks at them every few seconds all the same.
+It only reduces latency. The kernel may refuse a watch, drops events when its queue overflows, and does not see writes
+by other machines to a network file system. So callers must still poll their files every few seconds.
 """
 
 from __future__ import annotations
@@ -18,26 +18,26 @@ _CREATE = 0x100
 _OVERFLOW = 0x4000  # events were dropped
 _IGNORED = 0x8000  # the watch has ended
 _MASK_ADD = 0x2000_0000  # a second watch of the same file adds to the first
-_HEAD = struct.Struct("=iIII")  # watch, events, cookie, and the length of the name with the NULs behind it
+_HEAD = struct.Struct("=iIII")  # watch, events, cookie, and the length of the name with its trailing NULs
 _READ_BYTES = 64 << 10
 _READS_MAX = 64
 
 
 class WakeUp:
-    """Watches folders for new files, and open files for more bytes.
+    """Watches directories for new files, and open files for writes.
 
     Attributes:
-        fd: can be read when something has happened, until :meth:`take` is called; -1: the system gives none.
+        fd: readable from an event until :meth:`take` is called; -1 if inotify is unavailable.
     """
 
     def __init__(self) -> None:
         self.fd = open_watches()
         self._folders: dict[int, bytes] = {}
         self._watched: set[bytes] = set()
-        self._closed: dict[int, bool | None] = {}  # by the watch of a file; see was_closed()
+        self._closed: dict[int, bool | None] = {}  # by watch descriptor; see was_closed()
 
     def watch_folder(self, path: bytes) -> None:
-        """Watches a folder, unless it is watched already."""
+        """Watches a directory, unless it is already watched."""
         if path not in self._watched:
             watch = add_watch(self.fd, path or b".", _CLOSE_WRITE | _MOVED_TO | _CREATE | _MASK_ADD)
             if watch >= 0:
@@ -45,13 +45,13 @@ class WakeUp:
                 self._folders[watch] = path
 
     def watch_file(self, fd: int) -> int:
-        """Watches an open file, whatever its name is. Returns the watch; -1: the system refused."""
+        """Watches an open file, even across renames. Returns the watch descriptor, or -1 if the kernel refuses."""
         watch = add_watch(self.fd, b"/proc/self/fd/%d" % fd, _MODIFY | _CLOSE_WRITE | _MASK_ADD)
         self._closed[watch] = None
         return watch
 
     def was_closed(self, watch: int) -> bool | None:
-        """Whether a watched file was closed after the last write to it; None: neither has happened."""
+        """Whether a watched file was closed after its last write, or None if neither event was seen."""
         return self._closed.get(watch)
 
     def end_watch(self, watch: int) -> None:
@@ -61,34 +61,34 @@ class WakeUp:
             remove_watch(self.fd, watch)
 
     def take(self) -> tuple[set[bytes], bool]:
-        """Takes all events.
+        """Consumes the pending inotify events.
 
         Returns:
-            The files that somebody closed after writing or moved to where they are, and whether there may be new ones.
+            The paths that were closed after writing or moved into place, and whether there may be new files.
         """
-        complete = set()
-        is_new = False
+        complete_paths = set()
+        may_have_new_files = False
         for _ in range(_READS_MAX):
             data = self._read()
-            at = 0
-            while at < len(data):
-                watch, events, _, size = _HEAD.unpack_from(data, at)
-                at += _HEAD.size + size
+            offset = 0
+            while offset < len(data):
+                watch, events, _, size = _HEAD.unpack_from(data, offset)
+                offset += _HEAD.size + size
                 folder = self._folders.get(watch)
                 if events & _OVERFLOW:
-                    is_new = True
+                    may_have_new_files = True
                     self._closed = dict.fromkeys(self._closed)
                 elif watch in self._closed:
                     self._closed[watch] = None if events & _IGNORED else bool(events & _CLOSE_WRITE)
                 elif folder is not None and events & _IGNORED:
                     self._watched.discard(self._folders.pop(watch))
                 elif folder is not None:
-                    is_new = True
+                    may_have_new_files = True
                     if events & (_CLOSE_WRITE | _MOVED_TO):
-                        complete.add(os.path.join(folder, data[at - size : at].rstrip(b"\0")))
+                        complete_paths.add(os.path.join(folder, data[offset - size : offset].rstrip(b"\0")))
             if not data:
                 break
-        return complete, is_new
+        return complete_paths, may_have_new_files
 
     def close(self) -> None:
         """Ends all watches."""

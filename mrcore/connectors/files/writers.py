@@ -1,15 +1,14 @@
-"""Finds out whether a program has a file open for writing.
+"""Determines whether any process has a file open for writing.
 
-Three sources are asked in turn:
+Three methods are tried in order:
 
-1. A read lease (fcntl(2)), which Linux refuses while any process of this machine, in any container, has the file open
-   for writing. Only the file's owner and root may ask. A lease that is granted is given back at once. Callers ask only
-   about files that are quiet or were renamed, because an ``open`` for writing within those microseconds would have to
-   wait for that.
-2. inotify(7): whether the file was written to or closed last, since we have been watching it.
-3. ``/proc/PID/fd`` of the processes that we may look into. This can find a writer, but cannot rule one out.
+1. A read lease (fcntl(2)), which Linux refuses while any process on this machine, in any container, has the file open
+   for writing. Only the file's owner and root may request it. A granted lease is released immediately. Callers check
+   only files that are idle or were renamed, because an ``open`` for writing would block during those microseconds.
+2. inotify(7): whether the last event since the watch started was a write or a close.
+3. ``/proc/PID/fd`` of the processes that are accessible. This can find a writer, but cannot rule one out.
 
-On network file systems and FUSE, a lease says nothing about other machines, so none is taken.
+On network file systems and FUSE, a lease does not reflect other machines, so none is taken.
 """
 
 from __future__ import annotations
@@ -28,11 +27,11 @@ from mrcore import resources
 
 SCAN_PAUSE_S = 1.0
 SCAN_PAUSE_FACTOR = 50
-"""Between two scans of ``/proc`` lie at least so many seconds, and so many times what the last one took."""
+"""Scans of ``/proc`` are at least ``SCAN_PAUSE_S`` apart, and at least this multiple of the last scan's duration."""
 
 
 class Writer(enum.Enum):
-    """What is known about the writers of a file."""
+    """Whether a file is open for writing."""
 
     OPEN = "a process has it open for writing"
     NONE = "no process has"
@@ -40,7 +39,7 @@ class Writer(enum.Enum):
 
 
 class Writers:
-    """Asks the system, and caches the answers that are slow to get."""
+    """Detects whether files are open for writing, and caches the results of the slow checks."""
 
     def __init__(self) -> None:
         self._is_local: dict[int, bool] = {}  # by device
@@ -48,21 +47,22 @@ class Writers:
         self._next_scan_s = -math.inf
 
     def of(self, fd: int, device: int, was_closed: bool | None = None) -> Writer:
-        """Returns what is known about the file of a descriptor that is open for reading.
+        """Returns whether a process has a file open for writing, given a read-only descriptor of it.
 
         Args:
-            was_closed: whether the last event of inotify was a close and not a write; None: there was none.
+            was_closed: whether the last inotify event was a close rather than a write, or None if there was no event.
         """
         if device not in self._is_local:
             self._is_local[device] = not resources.is_network_file_system(f"/proc/self/fd/{fd}")
-        found = try_lease(fd) if self._is_local[device] else Writer.UNKNOWN
-        if found is not Writer.UNKNOWN:
-            return found
+        lease_result = try_lease(fd) if self._is_local[device] else Writer.UNKNOWN
+        if lease_result is not Writer.UNKNOWN:
+            return lease_result
         if was_closed is False or self._is_in_proc(fd):
             return Writer.OPEN
         return Writer.NONE if was_closed else Writer.UNKNOWN
 
     def _is_in_proc(self, fd: int) -> bool:
+        """Whether a cached scan of ``/proc`` shows a process that still has this file open for writing."""
         started_s = time.monotonic()
         if started_s >= self._next_scan_s:
             self._links = _scan_proc()
@@ -75,20 +75,23 @@ class Writers:
 
 
 def try_lease(fd: int) -> Writer:
-    """Takes a read lease and gives it back."""
+    """Returns whether a file is open for writing, by trying to take a read lease and releasing it at once."""
     try:
         # If a writer breaks the lease, the kernel signals us. SIGIO would end this process; SIGURG is ignored.
         fcntl.fcntl(fd, fcntl.F_SETSIG, signal.SIGURG)
         fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_RDLCK)
     except OSError as error:
         return Writer.OPEN if error.errno == errno.EAGAIN else Writer.UNKNOWN
-    with contextlib.suppress(BlockingIOError):  # the kernel has taken it back, because this process was suspended
+    with contextlib.suppress(BlockingIOError):  # the kernel revoked the lease while this process was suspended
         fcntl.fcntl(fd, fcntl.F_SETLEASE, fcntl.F_UNLCK)
     return Writer.NONE
 
 
 def _scan_proc() -> dict[str, str]:
-    """Returns the files that are open for writing. It reads only links, so a mount that hangs does not stop it."""
+    """Returns the ``/proc/PID/fd`` link of each file that is open for writing, by the file's path.
+
+    It reads only the links, so a hung mount does not block it.
+    """
     links: dict[str, str] = {}
     for pid in filter(str.isdigit, _names_in("/proc")):
         for name in _names_in(f"/proc/{pid}/fd"):

@@ -29,6 +29,7 @@ SAMPLED_SCHEMAS = 100
 
 
 def _fastavro() -> Any:
+    """Imports and returns fastavro, with mrcore's logical types registered. Raises UsageError if it is missing."""
     try:
         fastavro = importlib.import_module("fastavro")
     except ImportError:
@@ -47,10 +48,10 @@ def schema_id_of(message: bytes) -> int:
 
 
 class AvroDecoder:
-    """Returns the row of a message when it is called. It is picklable.
+    """A picklable callable that decodes an Avro message into a row.
 
     Args:
-        subjects: those of the messages' topics.
+        subjects: the schema registry subjects of the messages' topics.
 
     Raises:
         UsageError: fastavro is missing.
@@ -78,15 +79,19 @@ class AvroDecoder:
         return decoder
 
     def key_of(self, key: bytes) -> Any:
-        """Returns the fields of a key, or its value if it is no record."""
+        """Decodes a message key. Returns its fields, or its value if it is not a record."""
         fields = self(key)
         return fields[VALUE] if fields.keys() == {VALUE} else fields
 
     def __call__(self, message: bytes) -> dict[str, Any]:
-        """Raises BadRecordError for a malformed message, and the errors of :meth:`Registry.by_id`."""
+        """Decodes a message into a row.
+
+        Raises BadRecordError for a malformed message, and the errors of :meth:`Registry.by_id`.
+        """
         return (self._readers.get(message[:HEADER_BYTES]) or self._new_reader(message))(message)
 
     def _new_reader(self, message: bytes) -> Read:
+        """Builds, caches and returns the decoding function for the schema ID in a message's header."""
         schema_id = schema_id_of(message)
         registered = self.registered(schema_id)  # an unknown ID is not cached: the next schema may get it
         try:
@@ -100,28 +105,31 @@ class AvroDecoder:
 
     def registered(self, schema_id: int) -> Registered:
         """Returns the schema with an ID, or raises BadRecordError."""
-        if (found := self.registry.by_id(schema_id)) is None:
+        if (schema := self.registry.by_id(schema_id)) is None:
             raise BadRecordError(f"a message with the schema ID {schema_id}, which {self.registry.name} does not have")
-        return found
+        return schema
 
     def parsed(self, schema_id: int, registered: Registered) -> tuple[AvroSchema, Read]:
-        """Returns a schema, and what reads its messages. Raises BadRecordError if it is no Avro."""
+        """Returns a parsed schema and the function that decodes its messages.
+
+        Raises BadRecordError if the schema is not valid Avro.
+        """
         if registered.schema_type not in (None, "AVRO"):
             kind = shown(str(registered.schema_type)[:20])
             raise BadRecordError(f"a message whose schema {schema_id} is {kind} and not AVRO, so it needs decode=")
         referenced = self.registry.referenced(registered)
-        _fastavro()  # whose absence is no fault of a message
+        _fastavro()  # outside the try block: a missing package does not make the message malformed
         try:
             schema = AvroSchema(registered.schema, referenced)
             return schema, self._resolving(schema_id, schema)
         except MemoryError:
             raise
         except Exception as error:
-            what = shown(f"{type(error).__name__}: {error}"[:200])
-            raise BadRecordError(f"a message whose schema {schema_id} is invalid ({what})") from None
+            reason = shown(f"{type(error).__name__}: {error}"[:200])
+            raise BadRecordError(f"a message whose schema {schema_id} is invalid ({reason})") from None
 
     def _resolving(self, schema_id: int, schema: AvroSchema) -> Read:
-        """Returns what reads the messages of a writer's schema, and reports the columns that they lack."""
+        """Returns a function that decodes messages with a writer's schema, and reports the columns that they lack."""
         types = self._types
         promoted = {name for name, kind in schema.columns() if {kind, types.get(name)} == {"string", "binary"}}
         if self._rules.resolution != "writer":
@@ -129,13 +137,13 @@ class AvroDecoder:
             resolution = Resolution(schema, readers, types, is_stated=self._rules.resolution == "stated")
             promoted |= {name for name in resolution.filled if types[name] in ("string", "binary")}
             if names := ", ".join(sorted(resolution.nulls)):
-                what = f"Avro messages without {names} have null there"
-                report(Kind("", what, "reader_schema= can state other defaults"), 0, f"schema {schema_id}")
+                warning = f"Avro messages without {names} have null there"
+                report(Kind("", warning, "reader_schema= can state other defaults"), 0, f"schema {schema_id}")
         read = _reader_of(schema_id, schema, _fastavro().parse_schema(schema.for_reading()))
         return _promoting(read, {name: types[name] for name in sorted(promoted)})
 
     def known_schemas(self, name: str, messages: Sequence[bytes]) -> list[AvroSchema]:
-        """Returns those of the subjects, and then those of an input's messages, newest first."""
+        """Returns the latest schema of each subject, then the schemas of the sampled messages, newest first."""
         faults = []
         sampled: dict[int, AvroSchema] = {}
         for message in list({message[:5]: message for message in messages}.values())[:SAMPLED_SCHEMAS]:
@@ -152,7 +160,7 @@ class AvroDecoder:
             except BadRecordError as error:
                 faults.append(str(error))
             except AuthenticationError:
-                if not sampled:  # else the user may read schemas by ID, which is all that a consumer needs
+                if not sampled:  # otherwise the user can read schemas by ID, which is all that a consumer needs
                     raise
         if schemas := [*newest, *[sampled[schema_id] for schema_id in sorted(sampled, reverse=True)]]:
             return schemas
@@ -165,18 +173,23 @@ class AvroDecoder:
 
 
 def _refusing(reason: str) -> Read:
+    """Returns a decoding function that raises BadRecordError with ``reason`` for every message."""
+
     def refuse(message: bytes) -> dict[str, Any]:
         raise BadRecordError(reason)
 
     return refuse
 
 
-def _promoting(read: Read, wanted: Mapping[str, str]) -> Read:
-    """Converts between strings and bytes where a column has the other type, as Avro does."""
+def _promoting(read: Read, column_types: Mapping[str, str]) -> Read:
+    """Wraps a decoding function to convert between strings and bytes as in Avro's type promotion.
+
+    ``column_types`` gives the target type of each column to convert.
+    """
 
     def promote(message: bytes) -> dict[str, Any]:
         row = read(message)
-        for name, kind in wanted.items():
+        for name, kind in column_types.items():
             *outer, key = name.split(".")
             record = functools.reduce(lambda record, field: record.get(field) or {}, outer, row)
             value = record.get(key)
@@ -189,17 +202,18 @@ def _promoting(read: Read, wanted: Mapping[str, str]) -> Read:
                     raise BadRecordError(f"bytes that are not UTF-8 for the string column {name}") from None
         return row
 
-    return promote if wanted else read
+    return promote if column_types else read
 
 
 def _reader_of(schema_id: int, schema: AvroSchema, parsed: Any) -> Read:
+    """Returns a function that decodes a message with one schema into a row, or raises BadRecordError."""
     if schema.is_bytes:  # Confluent's serializers write these without a length
         return lambda message: {VALUE: message[HEADER_BYTES:]}
     read_value = _fastavro().schemaless_reader
     is_record = schema.is_record
 
     def read(message: bytes) -> dict[str, Any]:
-        # BytesIO allocates no more than it has, whatever length a message states.
+        # BytesIO never allocates more than its content, whatever length a message declares.
         body = io.BytesIO(message[HEADER_BYTES:])
         try:
             value = read_value(body, parsed)
@@ -208,8 +222,10 @@ def _reader_of(schema_id: int, schema: AvroSchema, parsed: Any) -> Read:
         except (EOFError, StopIteration):
             raise BadRecordError(f"a message that is too short for its schema {schema_id}") from None
         except Exception as error:
-            what = "no such branch of a union or symbol of an enum" if isinstance(error, IndexError) else str(error)
-            raise BadRecordError(f"a message that does not fit its schema {schema_id} ({shown(what[:200])})") from None
+            reason = "no such branch of a union or symbol of an enum" if isinstance(error, IndexError) else str(error)
+            raise BadRecordError(
+                f"a message that does not fit its schema {schema_id} ({shown(reason[:200])})"
+            ) from None
         if rest := body.read():
             raise BadRecordError(f"a message that is longer than its schema {schema_id} says, by {len(rest):,} B")
         return (value or {}) if is_record else {VALUE: value}

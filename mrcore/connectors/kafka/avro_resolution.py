@@ -1,10 +1,12 @@
 """Resolves a writer's schema against the reader's, as in "Schema Resolution" of the Avro specification.
 
-A *stated* reader's schema follows the specification. *Inferred* ones are all the schemas that gave a table its columns.
-They supply defaults and aliases, and never discard what was written: new fields, symbols and types are kept.
+A reader's schema that the user *stated* follows the specification. Otherwise the reader's schemas are *inferred*: they
+are all the schemas from which the table got its columns. They supply defaults and aliases, and never discard written
+data: new fields, symbols and types are kept.
 
-The result is a writer's schema with custom logical types at the differences, so equal schemas cost nothing.
-fastavro's own resolution cannot keep what the reader lacks, and matches types by names that our depth limit replaces.
+The result is the writer's schema with custom logical types wherever the schemas differ, so equal schemas cost nothing.
+fastavro's own resolution cannot keep data that the reader's schema lacks, and it matches types by name, whereas our
+depth limit renames them.
 """
 
 from __future__ import annotations
@@ -40,18 +42,18 @@ _KINDS_OF_DEFAULTS = {
     dict: ("map", "record"),
 }
 _READ = "*"
-"""The path of whatever lies inside a column that is read. That of a value which nobody reads is None."""
+"""The path of any value nested inside a column that is read. A value that is not read has the path None."""
 
 
 class Resolution:
     """Resolves a writer's schema in place.
 
     Args:
-        columns: those that the program reads, such as ``after.price``.
+        columns: the columns that the program reads, such as ``after.price``.
 
     Attributes:
-        filled: those of them that may come from a default or an alias.
-        nulls: those that are null because the writer lacks them.
+        filled: the columns whose values may come from a default or an alias.
+        nulls: the columns that are null because the writer's schema lacks them.
     """
 
     def __init__(
@@ -60,25 +62,31 @@ class Resolution:
         self._writer = writer
         self._columns = columns
         self._is_stated = is_stated
-        self._names: dict[tuple[object, ...], str] = {}  # of the resolved definitions, which may be recursive
+        self._names: dict[tuple[object, ...], str] = {}  # the names of the resolved definitions, which may be recursive
         self.filled = set[str]()
         self.nulls = set[str]() if writer.is_record else {name.partition(".")[0] for name in columns} - {VALUE}
         roots = [(reader, reader.root) for reader in readers]
         writer.root = self._type(writer.root, roots, "" if writer.is_record else _READ)
 
-    def _type(self, written: Any, readers: Readers, path: str | None) -> Any:
-        if isinstance(written, list):
-            return [self._type(branch, readers, path) for branch in written]
-        (node,) = self._writer.branches(written)
+    def _type(self, writer_type: Any, readers: Readers, path: str | None) -> Any:
+        """Returns a type of the writer's schema, resolved against the corresponding types of the reader's schemas.
+
+        ``path`` is the prefix of the column names inside the value, or None if the value is not read.
+        """
+        if isinstance(writer_type, list):
+            return [self._type(branch, readers, path) for branch in writer_type]
+        (node,) = self._writer.branches(writer_type)
         kind = node["type"]
-        matches = [(schema, match) for schema, wanted in readers if (match := _match(node, schema.branches(wanted)))]
+        matches = [
+            (schema, match) for schema, reader_type in readers if (match := _match(node, schema.branches(reader_type)))
+        ]
         if self._is_stated and not matches:
             return refused(f"a value of type {node.get('name', kind)} where reader_schema= has another type")
         if kind in CHILD:
             children = [(schema, match[CHILD[kind]]) for schema, match in matches]
             return {"type": kind, CHILD[kind]: self._type(node[CHILD[kind]], children, path and _READ)}
         if kind != "record" and not self._is_stated:
-            return written
+            return writer_type
         if "name" not in node:
             return _promoted(node, matches[0][1])
         key = (node["name"], path, *[id(match) for _, match in matches])
@@ -89,52 +97,63 @@ class Resolution:
         return self._names[key]
 
     def _record(self, node: Node, matches: Readers, path: str | None) -> Node:
-        written = {field["name"]: field for field in node["fields"]}
-        wanted: dict[str, Readers] = {}
+        """Returns a writer's record type, resolved against the matching records of the reader's schemas.
+
+        If a required field has neither a value nor a default, the returned type rejects every message.
+        """
+        writer_fields = {field["name"]: field for field in node["fields"]}
+        reader_fields: dict[str, Readers] = {}
         for schema, record in matches:
             for field in record["fields"]:
-                # A row has the columns of all schemas, and a nested record the fields of the newest one.
-                if path == "" or record is matches[0][1] or field["name"] in (*wanted, *written):
-                    wanted.setdefault(field["name"], []).append((schema, field))
-        sources: dict[str, str | None] = {}  # the written field for each field of the result; None: its default
+                # A row has the columns of all schemas, but a nested record has the fields of the newest schema.
+                if path == "" or record is matches[0][1] or field["name"] in (*reader_fields, *writer_fields):
+                    reader_fields.setdefault(field["name"], []).append((schema, field))
+        sources: dict[str, str | None] = {}  # the writer's field for each result field, or None to use the default
         defaults = {}
-        for name, versions in wanted.items():
-            if source := self._source(name, versions, written):
+        for name, versions in reader_fields.items():
+            if source := self._source(name, versions, writer_fields):
                 sources[name] = source
             elif values := [value for schema, field in versions for value in _defaults(schema, field)]:
                 sources[name] = None
                 defaults[name] = values[0]
             elif self._is_stated or (len(versions) == len(matches) and self._path_of(path, name)):
                 remedy = "state one in reader_schema=, or read null with reader_schema='writer'"
-                lack = "no default of its type" if any("default" in field for _, field in versions) else "no default"
-                what = f"no field {name} in {node['name']}, and {lack} ({remedy}; in a stream with upgrade=True)"
-                return node | {"fields": [{"name": name, "type": refused(what)}]}
+                problem = "no default of its type" if any("default" in field for _, field in versions) else "no default"
+                reason = f"no field {name} in {node['name']}, and {problem} ({remedy}; in a stream with upgrade=True)"
+                return node | {"fields": [{"name": name, "type": refused(reason)}]}
         if not self._is_stated:
-            sources |= {name: name for name in written if name not in sources.values() or path == ""}
+            sources |= {name: name for name in writer_fields if name not in sources.values() or path == ""}
+        # Record which of the columns that are read become null, or come from a default or an alias.
         for column in [column for column in self._columns if path is not None and column.startswith(path)]:
             name = column.removeprefix(path or "").partition(".")[0]
             if sources.get(name) is None and defaults.get(name) is None:
                 self.nulls.add(f"{path}{name}")
             elif sources[name] != name:
                 self.filled.add(column)
-        for source, field in written.items():
+        # Resolve the type of each writer's field that is used.
+        for source, field in writer_fields.items():
             if names := [name for name in sources if sources[name] == source]:
-                types = [(schema, version["type"]) for name in names for schema, version in wanted.get(name, ())]
-                written[source] = field | {"type": self._type(field["type"], types, self._path_of(path, names[0]))}
-        resolved = node | {"fields": list(written.values())}
-        if sources == {name: name for name in written}:
+                types = [(schema, version["type"]) for name in names for schema, version in reader_fields.get(name, ())]
+                writer_fields[source] = field | {
+                    "type": self._type(field["type"], types, self._path_of(path, names[0]))
+                }
+        resolved = node | {"fields": list(writer_fields.values())}
+        if sources == {name: name for name in writer_fields}:
             return resolved
         return resolved | {"logicalType": PREFIX + "resolved", "sources": sources, "defaults": defaults}
 
-    def _source(self, name: str, versions: Readers, written: dict[str, Node]) -> str | None:
-        """Returns the written field that has the value of a reader's field."""
+    def _source(self, name: str, versions: Readers, writer_fields: dict[str, Node]) -> str | None:
+        """Returns the name of the writer's field that matches a reader's field by name or alias, or None."""
         names = [name, *[alias for _, field in versions for alias in field.get("aliases") or ()]]
         if not self._is_stated:  # a producer may rename a field while the stream runs
-            names += [other for other, field in written.items() if name in (field.get("aliases") or ())]
-        return next((other for other in names if other in written), None)
+            names += [candidate for candidate, field in writer_fields.items() if name in (field.get("aliases") or ())]
+        return next((candidate for candidate in names if candidate in writer_fields), None)
 
     def _path_of(self, path: str | None, name: str) -> str | None:
-        """Returns the path of a field's value, given that of its record: the prefix of the columns inside it."""
+        """Returns the prefix of the column names inside a field, given the prefix of its record.
+
+        Returns ``_READ`` if the field is read as a whole, and None if it is not read.
+        """
         if path in (None, _READ):
             return path
         inner = f"{path}{name}."
@@ -155,6 +174,7 @@ def check_stated(reader: AvroSchema) -> None:
 
 
 def _names_of(node: Node) -> list[str]:
+    """Returns the name and the aliases of a field or named type. Raises ValueError unless they are strings."""
     name = node["name"]
     aliases = node.get("aliases") or []
     if not isinstance(aliases, list) or not all(isinstance(text, str) for text in (name, *aliases)):
@@ -162,42 +182,50 @@ def _names_of(node: Node) -> list[str]:
     return [name, *aliases]
 
 
-def _match(written: Node, branches: Sequence[Node]) -> Node | None:
+def _match(writer_type: Node, branches: Sequence[Node]) -> Node | None:
     """Returns the reader's branch for a type: by its full name, its unqualified name or an alias, or by promotion."""
-    name = written.get("name", "")
-    alike = [node for node in branches if (node["type"], node.get("size")) == (written["type"], written.get("size"))]
-    for node in sorted(alike, key=lambda node: node.get("name") != name):
+    name = writer_type.get("name", "")
+    same_kind = [
+        node for node in branches if (node["type"], node.get("size")) == (writer_type["type"], writer_type.get("size"))
+    ]
+    for node in sorted(same_kind, key=lambda node: node.get("name") != name):
         names = [node.get("name", ""), *node.get("aliases", ())]
-        if name.rpartition(".")[2] in [other.rpartition(".")[2] for other in names]:
+        if name.rpartition(".")[2] in [reader_name.rpartition(".")[2] for reader_name in names]:
             return node
-    return next((node for node in branches if node["type"] in _PROMOTIONS.get(written["type"], ())), None)
+    return next((node for node in branches if node["type"] in _PROMOTIONS.get(writer_type["type"], ())), None)
 
 
-def _promoted(written: Node, wanted: Node) -> Node:
+def _promoted(writer_type: Node, reader_type: Node) -> Node:
     """Returns the type that reads a primitive, an enum or a fixed as the reader's type."""
-    if written["type"] == "enum":
-        return written | {"logicalType": PREFIX + "resolved", "known": wanted["symbols"], "other": wanted["other"]}
-    if wanted["type"] in ("float", "double") and wanted != written:
-        return {"type": written["type"], "logicalType": PREFIX + "float"}
+    if writer_type["type"] == "enum":
+        return writer_type | {
+            "logicalType": PREFIX + "resolved",
+            "known": reader_type["symbols"],
+            "other": reader_type["other"],
+        }
+    if reader_type["type"] in ("float", "double") and reader_type != writer_type:
+        return {"type": writer_type["type"], "logicalType": PREFIX + "float"}
     # The other promotions keep the encoding. Only the writer knows the unit of a time and the scale of a decimal.
-    return written if "logicalType" in written and "logicalType" in wanted else wanted
+    return writer_type if "logicalType" in writer_type and "logicalType" in reader_type else reader_type
 
 
 def _defaults(schema: AvroSchema, field: Node) -> list[Any]:
-    """Returns a list of a field's default, which is empty if it has no valid one. Registries accept invalid ones."""
+    """Returns ``[default]`` for a field, or ``[]`` if it has no valid default. Registries accept invalid defaults."""
     with contextlib.suppress(LookupError, ValueError, OverflowError, RecursionError):
         return [_value_of(schema, field["type"], field["default"])]
     return []
 
 
-def _value_of(schema: AvroSchema, wanted: Any, value: Any) -> Any:
-    """Converts a default from JSON to what a message with that value gives."""
-    nodes = [node for node in schema.branches(wanted) if node["type"] in _KINDS_OF_DEFAULTS[type(value)]]
+def _value_of(schema: AvroSchema, avro_type: Any, value: Any) -> Any:
+    """Converts a default value from JSON to the value that decoding it from a message would return."""
+    nodes = [node for node in schema.branches(avro_type) if node["type"] in _KINDS_OF_DEFAULTS[type(value)]]
     node = nodes[0]
     match node["type"]:
         case "record":
-            given = {field["name"]: field["default"] for field in node["fields"] if "default" in field} | value
-            return {field["name"]: _value_of(schema, field["type"], given[field["name"]]) for field in node["fields"]}
+            field_values = {field["name"]: field["default"] for field in node["fields"] if "default" in field} | value
+            return {
+                field["name"]: _value_of(schema, field["type"], field_values[field["name"]]) for field in node["fields"]
+            }
         case "map":
             return {key: _value_of(schema, node["values"], item) for key, item in value.items()}
         case "array":

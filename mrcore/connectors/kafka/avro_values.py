@@ -1,7 +1,8 @@
 """Converts the values of Avro's logical types.
 
 fastavro's own conversions round a decimal to its stated precision, count a month as a number of days, and differ
-between its releases. So ours are registered as custom logical types, under names that no other user of fastavro meets.
+between its releases. So ours are registered as custom logical types, under prefixed names that do not affect other
+users of fastavro.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ from mrcore.errors import BadRecordError
 PREFIX = "mrcore-"
 REFUSED = "refused"
 DECIMAL_DIGITS_MAX = 18
-"""What a column of type decimal always holds."""
+"""The number of digits that always fit in a decimal column."""
 DECIMAL_BYTES_MAX = 1024
-"""The time for a number's text grows with the square of its length."""
+"""The size limit for an encoded decimal, because formatting a number takes time quadratic in its length."""
 
 _EPOCH = datetime.datetime(1970, 1, 1)
 _NANOSECONDS = {"millis": 1_000_000, "micros": 1000, "nanos": 1}
@@ -27,7 +28,10 @@ _TIMES = {("int", "time-millis"): 1000, ("long", "time-micros"): 1}
 
 
 def logical_type_of(node: dict[str, Any]) -> dict[str, Any]:
-    """Returns the attributes of our logical type. As Avro specifies, an unknown or invalid one is ignored."""
+    """Returns the attributes of mrcore's logical type for an Avro type.
+
+    As Avro specifies, an unknown or invalid logical type is ignored, which gives an empty dict.
+    """
     kind = node["type"]
     logical = str(node.get("logicalType"))
     family, _, unit = logical.removeprefix("local-").partition("-")
@@ -79,10 +83,12 @@ def _refuse(value: None, schema: dict[str, Any], _: object) -> None:
 
 
 def _resolved_record(record: dict[str, Any], schema: dict[str, Any], _: object) -> dict[str, Any]:
+    """Returns a decoded record with the reader's fields, each taken from its source field or its default."""
     return {name: record[source] if source else schema["defaults"][name] for name, source in schema["sources"].items()}
 
 
 def _resolved_symbol(symbol: str, schema: dict[str, Any], _: object) -> Any:
+    """Returns an enum symbol if the reader's schema has it, and otherwise the reader's default symbol."""
     if symbol not in schema["known"] and schema["other"] is None:
         raise BadRecordError(f"a message with the symbol {symbol}, for which reader_schema= has no default")
     return symbol if symbol in schema["known"] else schema["other"]
@@ -102,4 +108,4 @@ READERS: dict[str, Any] = {
     f"fixed-{PREFIX}duration": _duration,
     f"null-{PREFIX}{REFUSED}": _refuse,
 }
-"""For ``fastavro.read.LOGICAL_READERS``."""
+"""The conversion functions to register in ``fastavro.read.LOGICAL_READERS``."""

@@ -1,4 +1,7 @@
-"""Waits for a silent consumer in a thread, so that a stream can sleep in ``select``. The client has no descriptor."""
+"""Polls an idle Kafka consumer in a thread, so that a stream can sleep in ``select``.
+
+The Kafka client has no file descriptor to wait on.
+"""
 
 from __future__ import annotations
 
@@ -11,10 +14,10 @@ POLL_S = 0.1
 
 
 class BlockingPoll:
-    """Has a consumer to itself until :meth:`finish`.
+    """Waits in a thread for a consumer's next message. No other thread may use the consumer until :meth:`finish`.
 
     Attributes:
-        fd: becomes readable when ``is_done`` is true, because the consumer has delivered something.
+        fd: becomes readable, with ``is_done`` true, when the consumer has delivered a message or an error.
     """
 
     def __init__(self, consumer: Any) -> None:
@@ -26,7 +29,7 @@ class BlockingPoll:
         self._thread.start()
 
     def finish(self) -> list[Any]:
-        """Ends the wait, and returns or raises what the consumer has."""
+        """Stops polling. Returns the messages that were received, or raises the consumer's error."""
         self.is_done = True
         self._thread.join()
         os.close(self.fd)
