@@ -1,4 +1,4 @@
-"""``mrcore submit VERB ...``: has a service run what ``mrcore VERB ...`` would run here."""
+"""``mrcore submit COMMAND ...``: runs ``mrcore COMMAND ...`` on the job service instead of locally."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ Disorder under sort -c fails the job. grep runs on the service's machine and pri
 job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks secret is
 refused, and --wait prints the counters.
 """
-_OURS = ("json", "progress", "quiet", "verbose", "token-file")  # they mean for this command what they do for a verb
+_OURS = ("json", "progress", "quiet", "verbose", "token-file")  # handled by submit itself, not sent to the service
 _INSTEAD = {
     "store": ", and give it to 'mrcore serve'", "kafka-config": ", and give it to 'mrcore serve'",
     "buffer-size": ", and write --memory SIZE", "files0-from": ", and name the files",
@@ -48,7 +48,7 @@ _SORT_KEY = r"\d{1,3}(\.\d+)?[bdfghiMnrV]*(,\d+(\.\d+)?[bdfghiMnrV]*)?"
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore submit``, with a subcommand for each command that can be submitted."""
     usage = "submit [options] COMMAND ..."
     parser = add_command(verbs, usage, "submit a job to the service", _EXAMPLES, _NOTES, about=_ABOUT)
     add_verbs(parser.add_commands())
@@ -56,18 +56,18 @@ def add_parser(verbs: Commands) -> None:
     parser.add_argument("--token-file", metavar="FILE", help="file with a service token")
     parser.set_defaults(server=None, token_file=None, priority=0, name="", wait=False, on_server=False)
     parser.set_defaults(submission_key=None)
-    for inner in below(parser).values():
-        # The names come first, because submit takes --key from sort, which keeps -k.
-        inner.set_defaults(run=run, verb_parser=inner, verb_arguments=list(named_actions(inner)))
-        if (sort_key := inner._option_string_actions.pop("--key", None)) is not None:
+    for subparser in below(parser).values():
+        # Record the option names first, because submit then takes over --key from sort, which keeps only -k.
+        subparser.set_defaults(run=run, verb_parser=subparser, verb_arguments=list(named_actions(subparser)))
+        if (sort_key := subparser._option_string_actions.pop("--key", None)) is not None:
             sort_key.option_strings = ["-k"]
-        inner.examples = _example_of(inner)
-        inner.featured = ()  # the options of submit take their room
-        inner.epilog = str(inner.epilog).replace(INPUT_HELP, _NOTES)
-        _add_options(inner)
-        if "--token-file" not in inner._option_string_actions:
-            inner.common.add_argument("--token-file", metavar="FILE")
-        for name, action in named_actions(inner):
+        subparser.examples = _example_of(subparser)
+        subparser.featured = ()  # leave space on the help page for the options of submit
+        subparser.epilog = str(subparser.epilog).replace(INPUT_HELP, _NOTES)
+        _add_options(subparser)
+        if "--token-file" not in subparser._option_string_actions:
+            subparser.common.add_argument("--token-file", metavar="FILE")
+        for name, action in named_actions(subparser):
             if name == "token-file":
                 action.default = argparse.SUPPRESS
                 action.help = "file with a service token"
@@ -78,23 +78,26 @@ def add_parser(verbs: Commands) -> None:
 
 
 def _example_of(verb: Parser) -> str:
-    """Returns the first example of a verb as one of submit, in two lines if one would be too wide."""
+    """Returns a command's first example rewritten for ``mrcore submit``, split into two lines if it is too wide."""
     example = verb.examples.partition("\n")[0].replace("mrcore", "mrcore submit --wait", 1)
     if len(example) <= WIDTH - 2:
         return example
-    cut = example.rindex(" -", 0, WIDTH - 4)
-    return f"{example[:cut]} \\\n {example[cut:]}"
+    break_index = example.rindex(" -", 0, WIDTH - 4)
+    return f"{example[:break_index]} \\\n {example[break_index:]}"
 
 
 def _add_options(parser: Parser) -> None:
-    """Adds the options that may stand before the verb or behind it. A default here would hide one that was given."""
+    """Adds the options of ``submit``, which may appear before or after the submitted command.
+
+    They have no defaults here, because a subparser's default would overwrite a value given before the command.
+    """
     add = functools.partial(parser.common.add_argument, default=argparse.SUPPRESS)
     add("--server", metavar="URL", help="service address (default: $MRCORE_SERVER, or your local service)")
     add("--wait", action="store_true", help="wait for the job and exit with its status")
-    add("--priority", type=int, metavar="N", help="of your queued jobs, the highest starts first")
+    add("--priority", type=int, metavar="N", help="priority among your queued jobs; highest first")
     add("--name", metavar="TEXT", help="name shown in the job list")
     add("--on-server", action="store_true", help="JOB.py is in the service's --jobs-dir; upload no shipped files")
-    add("--key", dest="submission_key", metavar="TEXT", help="idempotency key: a repetition returns the first job")
+    add("--key", dest="submission_key", metavar="TEXT", help="idempotency key: resubmitting returns the first job")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -125,12 +128,14 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         write_out(_json_of(handle.detail()))
     elif arguments.output in (None, "-"):
         print_output(handle)
-    if "no_match_status" in arguments and not handle.counters.get("matched"):  # although the job has succeeded
+    # Grep without a match: the job succeeds, but the exit status must show it.
+    if "no_match_status" in arguments and not handle.counters.get("matched"):
         return int(arguments.no_match_status)
     return 0
 
 
 def _submit(arguments: argparse.Namespace) -> ServedHandle:
+    """Converts the parsed command line to a submission, sends it to the service and returns the job's handle."""
     from mrcore.cli.jobs.jobs_served import client_of
 
     verb = arguments.action
@@ -178,57 +183,66 @@ def _submit(arguments: argparse.Namespace) -> ServedHandle:
 
 
 def _repeat_warnings(handle: ServedHandle, arguments: argparse.Namespace) -> None:
+    """Prints the warnings that the service recorded for a Python job."""
     if "job" in arguments:
-        with contextlib.suppress(MrcoreError):  # the job's own result counts
+        with contextlib.suppress(MrcoreError):  # must not mask the job's own outcome
             for line in handle.warnings():
                 write_note(line)
 
 
 def _options_of(arguments: argparse.Namespace, *, is_local: bool) -> dict[str, object]:
-    """Returns the options that the user has given to the verb."""
+    """Returns the options to send to the service, by name. For a local service, paths are made absolute."""
     options: dict[str, object] = {}
     for name, action in arguments.verb_arguments:
-        is_ours = name in _OURS and (arguments.action, name) != ("grep", "quiet")
-        value = None if is_ours or field_of(arguments.action, action) else _given(arguments, name, action)
+        is_client_option = name in _OURS and (arguments.action, name) != ("grep", "quiet")
+        value = None if is_client_option or field_of(arguments.action, action) else _given(arguments, name, action)
         if value is None:
             continue
         if name in NOT_SUBMITTED and name not in _OURS:
             raise UsageError(f"--{name} cannot be used with a submitted job: remove it{_INSTEAD.get(name, '')}")
         if is_local and action.metavar in PATH_METAVARS:
-            value = [_absolute(name, one) for one in value] if isinstance(value, list) else _absolute(name, str(value))
+            value = (
+                [_absolute(name, path) for path in value] if isinstance(value, list) else _absolute(name, str(value))
+            )
         options[name] = value
     return options | _name_rules(getattr(arguments, "name_rules", ()))
 
 
 def _name_rules(rules: Sequence[tuple[str, bool]]) -> dict[str, list[str]]:
-    """Returns ``--include`` and ``--exclude`` of grep. Their order counts, and a submission has one list of each."""
+    """Returns grep's ``--include`` and ``--exclude`` patterns as submission options.
+
+    Their order matters, but a submission has only one list of each, so alternating them raises UsageError.
+    """
     options: dict[str, list[str]] = {}
     for includes, run_of_rules in itertools.groupby(rules, key=lambda rule: rule[1]):
         name = "include" if includes else "exclude"
         if name in options:
-            raise UsageError(
-                "--include and --exclude cannot alternate in a submitted job: write those of a kind together"
-            )
+            raise UsageError("--include and --exclude cannot alternate in a submitted job: group each kind together")
         options[name] = [pattern for pattern, _ in run_of_rules]
     return options
 
 
 def _given(arguments: argparse.Namespace, name: str, action: argparse.Action) -> object:
-    """Returns the value of an option in a submission; None if it was not given. Options may share a ``dest``."""
+    """Returns the value to submit for an option, or None if the user did not pass it.
+
+    Several options may share one ``dest``, so the stored value alone does not show which was passed.
+    """
     value = getattr(arguments, action.dest, None)
     if isinstance(action, argparse.BooleanOptionalAction):
         return True if value is (not name.startswith("no-")) else None
-    if action.dest == "check":  # sort has reduced -c, -C and --check to one word
+    if action.dest == "check":  # sort's parser has merged -c, -C and --check into one value
         return [value] if value and name == "check" else None
     if isinstance(action, argparse._AppendConstAction):
         return True if action.const in (value or ()) else None
     if action.nargs == 0:
         is_set = isinstance(action, argparse._StoreConstAction) and value == action.const
         return True if is_set and value != arguments.verb_parser.get_default(action.dest) else None
-    return None if value is False or value == action.default else value  # False is that of a switch, such as --no-eos
+    # False comes from a switch with the same dest, such as --no-eos.
+    return None if value is False or value == action.default else value
 
 
 def _absolute(name: str, path: str) -> str:
+    """Returns the value of the option ``name`` as an absolute path, unless it is a URL or literal text."""
     from mrcore.base.urls import is_url
     from mrcore.service.settings import is_text
 
@@ -249,7 +263,10 @@ def _variables_of(arguments: argparse.Namespace) -> dict[str, str]:
 
 
 def _uploaded(arguments: argparse.Namespace, options: dict[str, object], *, is_local: bool) -> list[str]:
-    """Returns the shipped files of a streaming job that are uploaded, and leaves only the others in its options."""
+    """Returns the files of a Hadoop Streaming job to upload.
+
+    Updates ``options`` to list only the files that are not uploaded, plus ``#NAME`` for each uploaded archive.
+    """
     from mrcore.base.urls import is_url
     from mrcore.stages.hadoop.shipped_files import listed_paths, path_and_name
     from mrcore.stages.hadoop.syntax import path_of

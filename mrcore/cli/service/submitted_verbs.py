@@ -1,4 +1,4 @@
-"""Which verbs and options can be submitted to the service. They are read from the parsers of the verbs themselves."""
+"""Describes the commands and options that the service accepts, derived from the commands' own parsers."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MODULES = (
     "text.wordcount", "text.ngrams", "text.distinct", "text.index", "text.sort", "text.grep", "rows.aggregate",
     "rows.convert", "rows.join", "corpus", "jobs.run", "jobs.streaming",
 )  # fmt: skip
-"""Those whose verbs run one job."""
+"""The modules whose commands run a single job and can be submitted."""
 NOT_SUBMITTED = (
     "help",
     "help-all",
@@ -45,27 +45,31 @@ NOT_SUBMITTED = (
     "buffer-size",
     "files0-from",
 )
-"""Options about the terminal, those that the service sets or has other operations for, and ``--files0-from``, whose
-paths it could not check."""
+"""The options that a submission cannot have.
+
+They concern the terminal, are set by the service, or have their own service operations. ``--files0-from`` is excluded
+because the service could not check the paths that it lists.
+"""
 FIELDS = {
     "paths": "inputs", "inputs": "inputs", "output": "output", "outputs": "output", "reducers": "reducers",
     "numReduceTasks": "reducers", "workers": "workers", "memory": "memory", "job": "file", "env": "env",
     "cmdenv": "env",
 }  # fmt: skip
-"""The field of a submission for the ``dest`` of an argument."""
-_FIELDS_OF_RUN = {"combiner": "combiner", "file": "files"}  # other verbs have options of these names
+"""Maps an argument's ``dest`` to the submission field that carries its value."""
+# Only for run; other commands have unrelated options with these names.
+_FIELDS_OF_RUN = {"combiner": "combiner", "file": "files"}
 USUAL = {
     "wordcount": ("lower",), "top": ("lower",), "ngrams": ("n",), "distinct": ("of",), "aggregate": ("by",),
     "convert": ("where", "select", "sort", "to"), "join": ("how",), "sort": ("key", "field-separator"),
     "grep": ("ignore-case",), "dedup": ("near",), "quality": ("rules",), "classify": ("keep",), "score": ("min",),
     "streaming": ("reducer",),
 }  # fmt: skip
-"""Options for which the dashboard's form always has a field, beside the required ones."""
+"""The options that the dashboard's form always shows, in addition to the required ones."""
 REQUIRED = {
     ("aggregate", "agg"): "", ("join", "on"): "left-on", ("grep", "regexp"): "file", ("block", "domains"): "urls",
     ("streaming", "mapper"): "D",
 }  # fmt: skip
-"""Options that a verb asks for after parsing, each with the one that can take its place."""
+"""The options that a command requires but checks only after parsing, each with its alternative, if any."""
 PATH_METAVARS = ("PATH", "DIR", "FILE", "FILE|NAME")
 _PATH_USES: dict[str, PathUse] = {  # by dest
     "skipped": "file written",
@@ -75,14 +79,14 @@ _PATH_USES: dict[str, PathUse] = {  # by dest
 }
 
 
-def add_verbs(under: Commands) -> None:
-    """Adds a parser for each of these verbs."""
+def add_verbs(commands: Commands) -> None:
+    """Registers a parser for each command that can be submitted."""
     for module in MODULES:
-        importlib.import_module(f"mrcore.cli.{module}").add_parser(under)
+        importlib.import_module(f"mrcore.cli.{module}").add_parser(commands)
 
 
 def named_actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argparse.Action]]:
-    """Yields all that a verb takes, each with its name in a submission. A switch with two states has two names."""
+    """Yields (submission name, action) for each argument of a parser. ``--x`` and ``--no-x`` are both yielded."""
     for action in parser._actions:
         count = 2 if isinstance(action, argparse.BooleanOptionalAction) else 1
         for flag in action.option_strings[-count:] or [action.dest]:
@@ -90,12 +94,12 @@ def named_actions(parser: argparse.ArgumentParser) -> Iterator[tuple[str, argpar
 
 
 def field_of(verb: str, action: argparse.Action) -> str:
-    """Returns the field of a submission that takes the place of an argument; empty if it is among the options."""
+    """Returns the submission field that carries an argument, or "" if the argument is sent among the options."""
     return (FIELDS | _FIELDS_OF_RUN if verb == "run" else FIELDS).get(action.dest, "")
 
 
 def grammar() -> Grammar:
-    """Returns what the service needs to know of the command."""
+    """Returns the commands and options that the service accepts, with a function that validates a command line."""
     from mrcore.cli.jobs.streaming import without_values
     from mrcore.cli.parsing import parse_with
     from mrcore.cli.servers.usage import check_servers
@@ -103,14 +107,15 @@ def grammar() -> Grammar:
     from mrcore.service.settings import Grammar
 
     parser = Parser(prog="mrcore")
-    add_verbs(under := parser.add_subparsers(dest="verb", prog="mrcore"))
-    verbs = {verb: _options_of(verb, its, NOT_SUBMITTED) for verb, its in below(parser).items()}
+    add_verbs(commands := parser.add_subparsers(dest="verb", prog="mrcore"))
+    verbs = {verb: _options_of(verb, subparser, NOT_SUBMITTED) for verb, subparser in below(parser).items()}
     fields = {
-        verb: tuple(dict.fromkeys([field for action in its._actions if (field := field_of(verb, action))]))
-        for verb, its in below(parser).items()
+        verb: tuple(dict.fromkeys([field for action in subparser._actions if (field := field_of(verb, action))]))
+        for verb, subparser in below(parser).items()
     }
-    add_run(actions := under.add_parser("stream").add_commands())
-    left_out = {
+    # Streams accept a different set of options.
+    add_run(actions := commands.add_parser("stream").add_commands())
+    excluded = {
         *NOT_SUBMITTED,
         *[name.replace("_", "-") for name in USELESS],
         "tmp",
@@ -119,11 +124,12 @@ def grammar() -> Grammar:
         "sample",
         "seed",
     }
-    left_out -= {"every", "drain", "group", "field", "to", *FOLLOW_ONLY}
-    parsers = {"run": actions.choices["run"], **{verb: under.choices[verb] for verb in ("wordcount", "convert")}}
-    streams = {verb: _options_of(verb, its, left_out) for verb, its in parsers.items()}
+    excluded -= {"every", "drain", "group", "field", "to", *FOLLOW_ONLY}
+    parsers = {"run": actions.choices["run"], **{verb: commands.choices[verb] for verb in ("wordcount", "convert")}}
+    streams = {verb: _options_of(verb, subparser, excluded) for verb, subparser in parsers.items()}
 
     def check(words: list[str]) -> list[str]:
+        """Validates a submitted command line, and returns its input paths."""
         arguments = parse_with(parser, words)
         check_servers(parser, arguments)
         check_urls(parser, arguments)
@@ -131,14 +137,15 @@ def grammar() -> Grammar:
             check_follows(arguments)
         properties = (*arguments.properties, *arguments.jobconf) if arguments.verb == "streaming" else ()
         if without_values(properties) != properties:
-            what = "a property looks like a secret, which all viewers could read"
-            raise UsageError(f"{what}: remove it, or give its value to the programs as a variable")
+            problem = "a property looks like a secret, which all viewers could read"
+            raise UsageError(f"{problem}: remove it, or give its value to the programs as a variable")
         return list(arguments.paths)
 
     return Grammar(verbs, check, streams, fields, tuple(COMMANDS["corpora"]))
 
 
 def _options_of(verb: str, parser: argparse.ArgumentParser, left_out: Collection[str]) -> dict[str, Option]:
+    """Returns the descriptions of a command's options by name, without submission fields and excluded options."""
     return {
         name: _option(verb, name, action)
         for name, action in named_actions(parser)
@@ -147,6 +154,7 @@ def _options_of(verb: str, parser: argparse.ArgumentParser, left_out: Collection
 
 
 def _option(verb: str, name: str, action: argparse.Action) -> Option:
+    """Converts an argparse action to the service's description of the option."""
     from mrcore.service.settings import Option
 
     flag = next((flag for flag in action.option_strings if flag.lstrip("-") == name), "")
@@ -168,6 +176,7 @@ def _option(verb: str, name: str, action: argparse.Action) -> Option:
 
 
 def _kind_of(action: argparse.Action) -> Kind:
+    """Classifies an option by its value: a switch, one or more paths, or one or more other values."""
     if action.nargs == 0:
         return "switch"
     is_list = isinstance(action, argparse._AppendAction)

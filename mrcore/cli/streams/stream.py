@@ -1,7 +1,7 @@
-"""``mrcore stream``: runs streams, and shows, stops and drains those that run.
+"""``mrcore stream``: runs, inspects, stops and drains streams.
 
-:mod:`mrcore.cli.streams.stream_run` runs one. The other actions take the folder of a stream's state, and work from any
-process of the same user.
+``stream run`` is in :mod:`mrcore.cli.streams.stream_run`. The other subcommands identify a stream by its state
+directory, and work from any process of the same user.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ stopped, failed, interrupted or crashed. The last four can be resumed once any e
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore stream`` and its subcommands."""
     actions = add_command(verbs, "stream COMMAND ...", "run, inspect and stop streams", notes=_NOTES).add_commands()
     add_run(actions)
-    lists = add_command(actions, "list [options]", "list streams", "mrcore stream list", _LIST)
-    lists.set_defaults(run=run_list)
+    list_parser = add_command(actions, "list [options]", "list streams", "mrcore stream list", _LIST)
+    list_parser.set_defaults(run=run_list)
     for name, summary, run in (
         ("show", "show a stream's progress, watermark and lag", run_show),
         ("stop", "stop a stream so that it can be resumed", run_stop),
@@ -56,7 +56,7 @@ def add_parser(verbs: Commands) -> None:
     parser.add_argument("epoch", metavar="N", type=int, help="an epoch after the last checkpoint; 'inspect' lists them")
     for name in ("list", "show", "inspect"):
         actions.choices[name].add_argument("--json", action="store_true", help="print JSON")
-    add_verbose(lists)
+    add_verbose(list_parser)
 
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -72,7 +72,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_open()
     with reading(b"the history of streams"):
         records = list_records()
-    found = [
+    streams = [
         (msgspec.structs.replace(record, state=url_of_cache(os.fsencode(record.state)) or record.state), record.status)
         for record in records
     ]
@@ -83,26 +83,32 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         write_json(
             [
                 msgspec.to_builtins(record) | {"status": status} | msgspec.to_builtins(lag)
-                for (record, status), lag in zip(found, lags, strict=True)
+                for (record, status), lag in zip(streams, lags, strict=True)
             ]
         )
-    elif found:
+    elif streams:
         rows = [
-            (status, one.started[:19], str(one.pid) if status == RUNNING else "-", shown(one.state), shown(one.output))
-            for one, status in found
+            (
+                status,
+                record.started[:19],
+                str(record.pid) if status == RUNNING else "-",
+                shown(record.state),
+                shown(record.output),
+            )
+            for record, status in streams
         ]
-        head = ("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT")
+        headers = ("STATUS", "STARTED", "PROCESS", "STATE", "OUTPUT")
         if any(lag.text for lag in lags):
-            write_out(*table((*head, "LAG"), [(*row, lag.text or "-") for row, lag in zip(rows, lags, strict=True)]))
+            write_out(*table((*headers, "LAG"), [(*row, lag.text or "-") for row, lag in zip(rows, lags, strict=True)]))
         else:
-            write_out(*table(head, rows))
+            write_out(*table(headers, rows))
     else:
         write_note("mrcore: no streams: none was started here, or their state directories were deleted")
     return 0
 
 
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints how far a stream is."""
+    """Prints a stream's status, queried from the running stream or else read from its stored state."""
     from mrcore.cli.streams.stream_lines import status_lines
     from mrcore.streaming.runner.control import ask_status
     from mrcore.streaming.runner.status import status_of_stored
@@ -138,6 +144,7 @@ def run_drain(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
+    """Asks a stream to stop or drain, waits for it to end, and prints the outcome."""
     from mrcore.streaming.runner.control import ask_to_end
     from mrcore.streaming.runner.stored import StoredStream
 
@@ -169,32 +176,33 @@ def _end(arguments: argparse.Namespace, *, drains: bool) -> int:
 
 
 def _checked(ended: Ended, state: bytes, *, drains: bool) -> str:
+    """Returns the stream's outcome, or raises MrcoreError if it did not stop or drain as requested."""
     if ended.outcome == "drained" or (ended.outcome == "stopped" and not drains):
         return ended.outcome
-    wanted = "drained" if drains else "stopped"
-    why = f": {ended.error}" if ended.error else ""
-    raise MrcoreError(f"the stream ended before it was {wanted}: {shown(state)}: {ended.outcome}{why}")
+    requested = "drained" if drains else "stopped"
+    cause = f": {ended.error}" if ended.error else ""
+    raise MrcoreError(f"the stream ended before it was {requested}: {shown(state)}: {ended.outcome}{cause}")
 
 
 def run_inspect(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints what the state of a stream holds."""
+    """Prints the checkpoint and the epochs in a stream's state."""
     from mrcore.cli.printing.json_output import write_json
     from mrcore.cli.streams.stream_lines import describe, state_lines
     from mrcore.streaming.runner.stored import StoredStream
 
     check_open()
-    about = describe(StoredStream(os.fsencode(arguments.state)))
+    details = describe(StoredStream(os.fsencode(arguments.state)))
     if arguments.json:
-        write_json(about)
+        write_json(details)
     else:
-        write_out(*state_lines(about))
+        write_out(*state_lines(details))
     return 0
 
 
 def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints the rows of an epoch, if they are the same as those that were published.
+    """Recomputes an epoch, checks that its rows match the published output, and prints them.
 
-    Ends that have the same rows share a sink, whose rows are printed once.
+    Outputs that receive the same rows share a sink, whose rows are printed once.
     """
     import tempfile
 
@@ -207,19 +215,19 @@ def run_replay(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     check_open()
     stored = StoredStream(os.fsencode(arguments.state))
-    with tempfile.TemporaryDirectory(prefix="mrcore-replay-") as folder:
-        made = replay_epoch(stored, arguments.epoch, os.fsencode(folder), MEMORY)
+    with tempfile.TemporaryDirectory(prefix="mrcore-replay-") as directory:
+        replayed = replay_epoch(stored, arguments.epoch, os.fsencode(directory), MEMORY)
         sinks = stored.identity.program.sinks
-        end = 0
+        end_index = 0
         total = 0
         for sink in sinks:
-            outputs = [output for output in made if output.end == end]
+            outputs = [output for output in replayed if output.end == end_index]
             rows = sum([output.rows for output in outputs])
             if len(sinks) > 1:
-                write_note(f"mrcore: {sink.name} ({shown(stored.identity.ends[end])}): {counted(rows, 'row')}")
-            for output in [one for one in outputs if not one.name.endswith(ADDED)]:  # which are no text
-                print_file(os.path.join(os.fsencode(folder), b"%d" % end, output.name.encode()), 1)
-            end += len(sink.output.ends)
+                write_note(f"mrcore: {sink.name} ({shown(stored.identity.ends[end_index])}): {counted(rows, 'row')}")
+            for output in [file for file in outputs if not file.name.endswith(ADDED)]:  # those files are not text
+                print_file(os.path.join(os.fsencode(directory), b"%d" % end_index, output.name.encode()), 1)
+            end_index += len(sink.output.ends)
             total += rows
     write_note(f"mrcore: epoch {arguments.epoch}: {counted(total, 'row')}, identical to the published output")
     return 0

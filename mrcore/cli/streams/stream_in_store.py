@@ -1,4 +1,4 @@
-"""``mrcore stream show``, ``stop`` and ``drain`` for a state in a store."""
+"""``mrcore stream show``, ``stop`` and ``drain`` for a stream whose state is in an object store."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ from mrcore.windowing.times import TIME_MIN
 
 
 class StreamInStore:
-    """What a store has of a stream.
+    """A read-only view of a stream's state in an object store.
 
     Attributes:
-        holder: of the last lease; None: that is free.
-        cache: the holder's folder, if it runs on this machine.
+        holder: the process that holds the latest lease, or None if the lease is free.
+        cache: the holder's local state directory, if the holder runs on this machine.
 
     Raises:
-        UsageError: no stream has its state there.
+        UsageError: there is no stream state at the URL.
     """
 
     def __init__(self, given: str) -> None:
@@ -46,24 +46,27 @@ class StreamInStore:
         self.holder = None if not lease or lease.get("is_free") else owner_of(str(lease.get("owner", "")))
         self.is_drained = self._contents.is_finished
         cache = b"" if self.holder is None else self.holder.cache.encode()
-        # The lease may name any folder, such as that of another stream.
+        # Do not trust the lease: it may name any directory, including another stream's.
         self.cache = cache if cache and url_of_cache(cache) == self.url and is_stream_running(cache) else None
 
     @property
     def status(self) -> str:
-        """``held`` means that the holder runs elsewhere, or has died and has no successor yet."""
+        """The stream's status: ``running``, ``held``, ``drained`` or ``stopped``.
+
+        ``held`` means that the lease holder runs elsewhere, or has died and has not been replaced yet.
+        """
         if self.holder is not None and not self.is_drained:
             return "held" if self.cache is None else "running"
         return "drained" if self.is_drained else "stopped"
 
     def show(self, *, as_json: bool) -> None:
-        """Prints how far the stream is."""
+        """Prints the stream's status, including live progress if it runs on this machine."""
         last = self._records[-1] if self._records else Snapshot(0, (), 0, TIME_MIN, ())
         counters = counters_of(self.url, self._contents, last)
         first = self._records[0] if self._records else None
         checkpoint = {"epoch": first.epoch, "at": self._contents.checkpoint_at} if isinstance(first, Snapshot) else None
         size = sum([file.size for file in self._contents.files])
-        running = None if self.cache is None else ask_status(self.cache)
+        live_status = None if self.cache is None else ask_status(self.cache)
         if as_json:
             stored = {
                 "state": self.status,
@@ -74,10 +77,10 @@ class StreamInStore:
                 "checkpoint": checkpoint,
             }
             holder = self.holder and {"host": self.holder.host, "pid": self.holder.pid}
-            write_json(stored | (msgspec.to_builtins(running) or {}) | {"url": self.url, "holder": holder})
+            write_json(stored | (msgspec.to_builtins(live_status) or {}) | {"url": self.url, "holder": holder})
             return
-        if running is not None and self.cache is not None:
-            lines = status_lines(StoredStream(self.cache), running)
+        if live_status is not None and self.cache is not None:
+            lines = status_lines(StoredStream(self.cache), live_status)
             cache = shown(self.cache)
             lines = [line.replace(f"{cache}/skipped.jsonl", shown(self.url + SKIPPED)) for line in lines]
             write_out(lines[0].replace(cache, shown(self.url)), f"  {'holder':<12}  {self.holder}", *lines[1:])
@@ -90,8 +93,8 @@ class StreamInStore:
             "state": f"{size:,} B",
         }
         if checkpoint is not None:
-            at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint["at"]))
-            facts["checkpoint"] = f"epoch {checkpoint['epoch']:,}, at {at}"
+            checkpoint_time = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(checkpoint["at"]))
+            facts["checkpoint"] = f"epoch {checkpoint['epoch']:,}, at {checkpoint_time}"
         facts |= {name: f"{count:,}" for name, count in counters.items()}
         if "records_skipped" in facts:
             facts["dead letters"] = self.url + SKIPPED
@@ -99,9 +102,9 @@ class StreamInStore:
         write_out(f"stream {shown(self.url)}: {self.status}, epoch {last.epoch:,}", *lines)
 
     def check_reachable(self) -> None:
-        """Raises UsageError if the holder is no process of this user on this machine."""
+        """Raises UsageError if the lease holder is not one of this user's processes on this machine."""
         if self.status == "held":
             raise UsageError(
                 f"cannot reach the stream from here: {shown(self.url)}: its last holder is {self.holder}: if that "
-                "still runs, repeat the command there, as its user"
+                "process is still running, repeat the command on its machine, as its user"
             )

@@ -1,4 +1,4 @@
-"""How far a running stream is behind its topics, for ``mrcore stream list``, which asks no stream."""
+"""Reads a stream's consumer lag from its status file, so that ``mrcore stream list`` need not contact streams."""
 
 from __future__ import annotations
 
@@ -11,24 +11,29 @@ from mrcore.storage.job_history.stream_records import RUNNING, StreamRecord, rea
 
 
 class Lag(msgspec.Struct, frozen=True):
-    """See :class:`mrcore.streaming.runner.status.StreamStatus`."""
+    """A stream's unread message count and unreachable servers.
+
+    The fields are a subset of :class:`mrcore.streaming.runner.status.StreamStatus`.
+    """
 
     lag_messages: int | None = None
     outages: tuple[str, ...] = ()
 
     @property
     def text(self) -> str:
-        """Empty if the stream reads no messages, and waits for no server."""
+        """The lag as text, or "" if the stream neither reads messages nor waits for a server."""
         parts = [] if self.lag_messages is None else [counted(self.lag_messages, "message")]
         parts += [f"waiting for {counted(len(self.outages), 'server')}"] if self.outages else []
         return ", ".join(parts)
 
 
 class _Published(Lag, frozen=True):
+    """The lag in a status file, with the ID of the process that wrote it."""
+
     pid: int = 0
 
 
 def lag_of(record: StreamRecord) -> Lag:
-    """Returns what a stream has last published, if it still runs."""
+    """Returns the lag that a running stream last published, or an empty Lag if it is not running."""
     status = read_status(os.fsencode(record.state), _Published) if record.status == RUNNING else None
     return Lag(status.lag_messages, status.outages) if status is not None and status.pid == record.pid else Lag()

@@ -1,4 +1,4 @@
-"""What ``mrcore stream`` says of a stream to people: one line while it runs, its status, and what its state holds."""
+"""Formats the output of ``mrcore stream``: the progress line, the status page and the stored state."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.stored import StoredStream
 
 PLACES_SHOWN = 3
-"""How many partitions a line of the table of epochs names."""
+"""The maximum number of partitions listed in a row of the epoch table."""
 _WARNINGS = {"rows_late": "late", "rows_untimed": "untimed", "rows_future": "future", "records_skipped": "skipped"}
 
 
@@ -33,7 +33,7 @@ def counted(count: int, noun: str) -> str:
 
 
 def progress_text(status: StreamStatus) -> str:
-    """Returns one line that says how far a stream is."""
+    """Returns a one-line summary of a stream's progress."""
     parts = [f"epoch {status.epoch:,}", counted(status.rows, "row")]
     parts += [f"{status.counters[name]:,} {word}" for name, word in _WARNINGS.items() if status.counters.get(name)]
     parts += [f"{status.lag_bytes / 1e6:,.1f} MB to read"] if status.lag_bytes else []
@@ -41,7 +41,7 @@ def progress_text(status: StreamStatus) -> str:
     parts += [f"waiting for {counted(len(status.outages), 'server')}"] if status.outages else []
     parts += [f"waiting for {shown(cause)}" for cause in status.waits[:1]]
     parts += [f"up to {status.watermark}"] if status.watermark not in ("", "end") else []
-    parts += [f"waiting for {shown(one.name)}" for one in status.graph if one.silent_s is not None]
+    parts += [f"waiting for {shown(operator.name)}" for operator in status.graph if operator.silent_s is not None]
     return ", ".join(parts)
 
 
@@ -59,8 +59,8 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     facts |= {"watermark": status.watermark or "-", "lag": lag_text(status)}
     facts["state"] = f"{status.state_bytes:,} B"
     if (last := status.checkpoint) is not None:
-        at = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(last.at))
-        facts["checkpoint"] = f"epoch {last.epoch:,}, at {at}, took {last.seconds:.3f} s"
+        checkpoint_time = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(last.at))
+        facts["checkpoint"] = f"epoch {last.epoch:,}, at {checkpoint_time}, took {last.seconds:.3f} s"
     facts |= {name: f"{count:,}" for name, count in status.counters.items()}
     if status.counters.get("records_skipped"):
         facts["dead letters"] = os.fsdecode(path_of_letters(os.fsencode(stream.path)))
@@ -70,63 +70,66 @@ def status_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
     if status.graph:
         lines += ["", *_graph_lines(status.graph, is_running=bool(status.pid)), *_silence_lines(stream, status)]
     if status.operators:
-        loads = [(one.name, f"{one.busy:.0%}", f"{one.backpressure:.0%}") for one in status.operators]
+        loads = [(stage.name, f"{stage.busy:.0%}", f"{stage.backpressure:.0%}") for stage in status.operators]
         lines += ["", *table(("stage", "busy", "backpressure"), loads)]
     if status.partitions:
-        head = ("source", "partition", "state", "watermark", "rows", "offset", "lag")
+        headers = ("source", "partition", "state", "watermark", "rows", "offset", "lag")
         rows = [
             (
-                one.source,
-                shown(one.name),
-                one.state,
-                one.watermark or "-",
-                f"{one.rows:,}",
-                f"{one.offset:,}",
-                lag_text(one),
+                partition.source,
+                shown(partition.name),
+                partition.state,
+                partition.watermark or "-",
+                f"{partition.rows:,}",
+                f"{partition.offset:,}",
+                lag_text(partition),
             )
-            for one in status.partitions
+            for partition in status.partitions
         ]
-        first = 0 if len(stream.identity.sources) > 1 else 1
-        lines += ["", *table(head[first:], [row[first:] for row in rows])]
-    left_out = status.partition_count - len(status.partitions)
-    return lines + ([f"and {left_out:,} more, which are further ahead"] if left_out else [])
+        first_column = 0 if len(stream.identity.sources) > 1 else 1
+        lines += ["", *table(headers[first_column:], [row[first_column:] for row in rows])]
+    omitted_count = status.partition_count - len(status.partitions)
+    return lines + ([f"and {omitted_count:,} more, which are further ahead"] if omitted_count else [])
 
 
 def lag_text(status: StreamStatus | PartitionStatus) -> str:
-    """Returns how much a stream or a partition has not read yet."""
+    """Formats the unread input of a stream or a partition, in messages if known and otherwise in bytes."""
     return _bytes(status.lag_bytes) if status.lag_messages is None else counted(status.lag_messages, "message")
 
 
 def _graph_lines(graph: tuple[OperatorStatus, ...], *, is_running: bool) -> list[str]:
+    """Returns a table of a stream's operators, with row counts and rates if the stream is running."""
     columns = {
-        "operator": [shown(one.name) for one in graph],
-        "kind": [one.kind for one in graph],
-        "watermark": [one.watermark or "-" for one in graph],
-        "state": [_bytes(one.state_bytes) for one in graph],
+        "operator": [shown(operator.name) for operator in graph],
+        "kind": [operator.kind for operator in graph],
+        "watermark": [operator.watermark or "-" for operator in graph],
+        "state": [_bytes(operator.state_bytes) for operator in graph],
     }
     if is_running:
-        columns["rows in"] = [_number(one.rows_in) for one in graph]
-        columns["rows out"] = [_number(one.rows_out) for one in graph]
-        columns["in/s"] = [_number(one.rows_in_per_s) for one in graph]
-        columns["out/s"] = [_number(one.rows_out_per_s) for one in graph]
-    for name in list(columns)[3:]:  # table() takes a column with a unit or a dash for text
+        columns["rows in"] = [_number(operator.rows_in) for operator in graph]
+        columns["rows out"] = [_number(operator.rows_out) for operator in graph]
+        columns["in/s"] = [_number(operator.rows_in_per_s) for operator in graph]
+        columns["out/s"] = [_number(operator.rows_out_per_s) for operator in graph]
+    for name in list(columns)[3:]:  # right-align here: table() treats a column with units or dashes as text
         width = max(map(len, [name, *columns[name]]))
         columns[name.rjust(width)] = [cell.rjust(width) for cell in columns.pop(name)]
-    columns["inputs"] = [", ".join(map(shown, one.inputs)) for one in graph]
+    columns["inputs"] = [", ".join(map(shown, operator.inputs)) for operator in graph]
     return table(list(columns), list(zip(*columns.values(), strict=True)))
 
 
 def _silence_lines(stream: StoredStream, status: StreamStatus) -> list[str]:
+    """Returns a warning for each idle source that holds back the watermark."""
     paths = {source_name(number): paths for number, paths in stream.identity.paths.items()}
     return [
-        f"{one.name} ({shown(paths[one.name][0])}) has been silent for {clock(one.silent_s)}, and holds back the "
-        "watermark: with_time(..., exclude_idle=) lets the stream go on without it"
-        for one in status.graph
-        if one.silent_s is not None
+        f"{node.name} ({shown(paths[node.name][0])}) has been silent for {clock(node.silent_s)}, and holds back the "
+        "watermark: with_time(..., exclude_idle=) lets the stream continue without it"
+        for node in status.graph
+        if node.silent_s is not None
     ]
 
 
 def _number(value: float | None) -> str:
+    """Formats a count or a rate, with one decimal if it is between 0 and 1, and "-" for None."""
     if value is None:
         return "-"
     return f"{value:.1f}" if 0 < value < 1 else f"{value:,.0f}"
@@ -136,11 +139,11 @@ def _bytes(size: int | None) -> str:
     return "-" if size is None else f"{size:,} B"
 
 
-# ---- what the state holds -------------------------------------------------------------------
+# ---- the stored state ------------------------------------------------------------------------
 
 
 def describe(stream: StoredStream) -> dict[str, Any]:
-    """Returns what the state of a stream holds, as ``--json`` prints it."""
+    """Returns a description of a stream's stored state, as ``stream inspect --json`` prints it."""
     identity = stream.identity
     sizes = stream.sizes()
     return {
@@ -153,23 +156,26 @@ def describe(stream: StoredStream) -> dict[str, Any]:
         "files": len(sizes),
         "bytes": sum(sizes.values()),
         "snapshot": None if stream.snapshot is None else _snapshot(stream.snapshot),
-        "epochs": [_epoch(one) for one in stream.epochs],
+        "epochs": [_epoch(epoch) for epoch in stream.epochs],
     }
 
 
 def _snapshot(snapshot: Snapshot) -> dict[str, Any]:
+    """Describes a checkpoint: its position in the stream and its number of run files."""
     return _cut(snapshot) | {"runs": len({run.file for run in snapshot.runs})}
 
 
 def _epoch(epoch: Epoch) -> dict[str, Any]:
+    """Describes an epoch: its position in the stream and its output files."""
     outputs = [
-        {"name": one.name, "end": one.end, "rows": one.rows, "bytes": one.size, "xxh3": one.check}
-        for one in epoch.outputs
+        {"name": output.name, "end": output.end, "rows": output.rows, "bytes": output.size, "xxh3": output.check}
+        for output in epoch.outputs
     ]
-    return _cut(epoch) | {"rows": sum([one.rows for one in epoch.outputs]), "outputs": outputs}
+    return _cut(epoch) | {"rows": sum([output.rows for output in epoch.outputs]), "outputs": outputs}
 
 
 def _cut(record: Epoch | Snapshot) -> dict[str, Any]:
+    """Returns the epoch number, watermark, counters and source offsets of an epoch or a checkpoint."""
     return {
         "epoch": record.epoch,
         "watermark": show_time(record.watermark),
@@ -179,6 +185,7 @@ def _cut(record: Epoch | Snapshot) -> dict[str, Any]:
 
 
 def _partition(cut: PartitionCut) -> dict[str, Any]:
+    """Describes how far one input partition has been read."""
     source, name = split_partition_name(cut.name)
     path, offset = place_of(cut)
     return {
@@ -191,27 +198,31 @@ def _partition(cut: PartitionCut) -> dict[str, Any]:
     }
 
 
-def state_lines(about: dict[str, Any]) -> list[str]:
-    """Returns what :func:`describe` found as lines of text."""
-    snapshot = about["snapshot"]
-    epochs = about["epochs"]
-    lines = [f"stream {shown(about['state'])}: {about['status']}"]
-    lines += [f"  {name:<10}  {shown(str(about[name]))}" for name in ("program", "output")]
-    lines += [f"  {'input':<10}  {shown(path)}" for path in about["inputs"]]
-    lines += [f"  {'files':<10}  {about['files']:,}, {about['bytes']:,} bytes"]
+def state_lines(details: dict[str, Any]) -> list[str]:
+    """Formats the result of :func:`describe` as lines of text."""
+    snapshot = details["snapshot"]
+    epochs = details["epochs"]
+    lines = [f"stream {shown(details['state'])}: {details['status']}"]
+    lines += [f"  {name:<10}  {shown(str(details[name]))}" for name in ("program", "output")]
+    lines += [f"  {'input':<10}  {shown(path)}" for path in details["inputs"]]
+    lines += [f"  {'files':<10}  {details['files']:,}, {details['bytes']:,} bytes"]
     if snapshot is None:
         lines += [f"  {'snapshot':<10}  none yet"]
     else:
-        what = f"epoch {snapshot['epoch']:,}, up to {snapshot['watermark'] or '-'}, {counted(snapshot['runs'], 'file')}"
-        lines += [f"  {'snapshot':<10}  {what}, {_places(snapshot)}"]
+        summary = (
+            f"epoch {snapshot['epoch']:,}, up to {snapshot['watermark'] or '-'}, {counted(snapshot['runs'], 'file')}"
+        )
+        lines += [f"  {'snapshot':<10}  {summary}, {_places(snapshot)}"]
     if epochs:
-        rows = [(str(one["epoch"]), one["watermark"] or "-", f"{one['rows']:,}", _places(one)) for one in epochs]
+        rows = [
+            (str(epoch["epoch"]), epoch["watermark"] or "-", f"{epoch['rows']:,}", _places(epoch)) for epoch in epochs
+        ]
         lines += ["", *table(("epoch", "watermark", "rows", "positions"), rows)]
     return lines
 
 
 def _places(cut: dict[str, Any]) -> str:
-    """Returns how far the partitions of a cut were read."""
-    places = [f"{shown(one['path'])}:{one['offset']}" for one in cut["partitions"]]
-    more = len(places) - PLACES_SHOWN
-    return " ".join(places[:PLACES_SHOWN]) + (f" and {more:,} more" if more > 0 else "")
+    """Formats the source offsets of the first few partitions as ``path:offset``."""
+    offsets = [f"{shown(partition['path'])}:{partition['offset']}" for partition in cut["partitions"]]
+    omitted_count = len(offsets) - PLACES_SHOWN
+    return " ".join(offsets[:PLACES_SHOWN]) + (f" and {omitted_count:,} more" if omitted_count > 0 else "")

@@ -1,4 +1,4 @@
-"""The flags of streams, made from the table in :mod:`mrcore.streaming.planner.stream_options`."""
+"""The command-line flags of streams, generated from :mod:`mrcore.streaming.planner.stream_options`."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from mrcore.streaming.planner.stream_options import OPTIONS, flag_of
 
 
 def add_stream_options(parser: argparse._ActionsContainer) -> None:
-    """Adds a flag for each option of streams, unless the verb has that flag for its batch jobs already."""
+    """Adds a flag for each stream option, unless the command already has that flag for batch jobs."""
     for name, option in OPTIONS.items():
         if (flag := flag_of(name)) in parser._option_string_actions:
             continue
@@ -19,5 +19,5 @@ def add_stream_options(parser: argparse._ActionsContainer) -> None:
 
 
 def stream_options_of(arguments: argparse.Namespace) -> dict[str, object]:
-    """Returns the options of streams that a command line has, by their names in Python."""
+    """Returns the stream options set on the command line, keyed by their Python names."""
     return {name: value for name in OPTIONS if (value := getattr(arguments, name, None))}

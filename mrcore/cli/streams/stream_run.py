@@ -1,4 +1,4 @@
-"""``mrcore stream run``: runs the stream that a function of a Python file makes, until somebody ends it."""
+"""``mrcore stream run``: runs the stream that a Python function defines, until it is stopped or drained."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.run import StreamResult
 
 INTERVAL_S = 0.5
-"""How often the line that says how far the stream is is drawn."""
+"""The interval at which the progress line is redrawn."""
 _EXAMPLES = """\
 mrcore stream run clicks.py 'logs/*.csv' -o clicks/ --state clicks.state
 mrcore stream run jobs.py:errors app.log --state errors.state -- 'err(or)?'
@@ -39,7 +39,7 @@ With --state s3://bucket/name/ and --standby, the same command on a second machi
 
 
 def add_run(actions: Commands) -> None:
-    """Adds the action."""
+    """Registers ``mrcore stream run``."""
     usage = "run --state DIR [options] JOB.py[:NAME] [PATH ...]"
     parser = add_command(actions, usage, "run or resume a stream written in Python", _EXAMPLES, _NOTES, is_grouped=True)
     parser.set_defaults(run=run, job_arguments=[])
@@ -49,7 +49,7 @@ def add_run(actions: Commands) -> None:
     common = parser.common
     output = parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
-    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database, for a dataset")
+    common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database to write the dataset to")
     common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
@@ -73,20 +73,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if arguments.requests.is_installed:
         own_process(arguments)
     with prints_are_notes(), naming_arguments():
-        how = {"state": arguments.state, **stream_options_of(arguments)}
-        handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), how, is_command=True)
+        options = {"state": arguments.state, **stream_options_of(arguments)}
+        handle = stream_to(_sink_of(arguments), Local(arguments.workers, arguments.memory), options, is_command=True)
         result = _attend(handle, arguments)
     arguments.is_drained = result.is_drained  # for the service
     if not arguments.quiet:
         from mrcore.cli.streams.stream_lines import counted
 
-        what = f"{'drained' if result.is_drained else 'stopped'} after {counted(result.rows, 'row')}"
-        place = arguments.output or next(iter(result.outputs), arguments.state)  # a view in memory has no path
-        write_note(f"mrcore: {shown(place)}: {what} in {counted(result.epochs, 'epoch')}")
+        outcome = f"{'drained' if result.is_drained else 'stopped'} after {counted(result.rows, 'row')}"
+        destination = arguments.output or next(iter(result.outputs), arguments.state)  # a view in memory has no path
+        write_note(f"mrcore: {shown(destination)}: {outcome} in {counted(result.epochs, 'epoch')}")
     return 0
 
 
 def _sink_of(arguments: argparse.Namespace) -> Sink:
+    """Loads the user's file, calls its function, and returns the stream's sink."""
     from types import FunctionType
 
     from mrcore.cli.jobs.run import make_job
@@ -96,51 +97,56 @@ def _sink_of(arguments: argparse.Namespace) -> Sink:
         return isinstance(value, FunctionType) and not value.__name__.startswith("_")
 
     with stream_state(os.fsencode(arguments.state)):
-        return make_job(arguments, is_default, lambda made, name: _end_of(made, name, arguments))
+        return make_job(arguments, is_default, lambda result, name: _end_of(result, name, arguments))
 
 
-def _end_of(made: object, name: str, arguments: argparse.Namespace) -> Sink:
-    """Returns the end of what the function returned."""
+def _end_of(result: object, name: str, arguments: argparse.Namespace) -> Sink:
+    """Returns the sink for a stream function's result: the result itself, or one that writes the dataset to ``-o``."""
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.sink import Sink
     from mrcore.plan.properties import columns_of
 
-    if isinstance(made, Sink):
+    if isinstance(result, Sink):
         if arguments.output is not None:
             raise UsageError(f"{name} returns a sink with its own output: remove -o, or return a dataset")
         if arguments.escape_formulas or arguments.output_compression != "auto":
             remedy = "remove the flag, and pass escape_formulas= or compression= to the sink"
             raise UsageError(f"{name} returns a sink with its own output options: {remedy}")
-        if arguments.format is not None and arguments.format != getattr(made.end, "format", "").replace("tabs", "tsv"):
+        if arguments.format is not None and arguments.format != getattr(result.end, "format", "").replace(
+            "tabs", "tsv"
+        ):
             write_note(f"mrcore: note: --format has no effect, because {name} returns a sink with its own format")
-    elif not isinstance(made, Dataset):
-        what = f"{name} returned {type(made).__name__}"
-        raise UsageError(f"{what}: return a dataset, or a sink created with run=False")
+    elif not isinstance(result, Dataset):
+        problem = f"{name} returned {type(result).__name__}"
+        raise UsageError(f"{problem}: return a dataset, or a sink created with run=False")
     elif arguments.output in (None, "", "-"):
         raise UsageError("the stream has no output: name a directory with -o")
     elif names_server(arguments.output):
         from mrcore.cli.servers.datasets import server_sink
 
-        made = server_sink(made, arguments)
+        result = server_sink(result, arguments)
     else:
-        form = arguments.format or ("tsv" if columns_of(made.plan) is None else "csv")
+        form = arguments.format or ("tsv" if columns_of(result.plan) is None else "csv")
         compression = arguments.output_compression
         escapes = arguments.escape_formulas
         if form in ("csv", "tsv"):
-            write = made.write_csv if form == "csv" else made.write_tsv
-            made = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
+            write = result.write_csv if form == "csv" else result.write_tsv
+            result = write(arguments.output, run=False, compression=compression, escape_formulas=escapes)
         elif escapes:
             raise UsageError(f"--escape-formulas applies only to CSV and TSV, not {form}: remove it")
         else:
-            made = made.write_files(arguments.output, format=form, run=False, compression=compression)
-    if made.end.is_bounded:
+            result = result.write_files(arguments.output, format=form, run=False, compression=compression)
+    if result.end.is_bounded:
         raise UsageError(f"{name} has only bounded input: read it with follow=True, or use 'mrcore run'")
-    return made
+    return result
 
 
 def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult:
-    """Runs the stream in a thread of its own, so that a request to end it interrupts only this one."""
-    arguments.requests.hold()  # until the thread runs, there is nothing to end
+    """Runs the stream in a background thread, waits for it and returns its result.
+
+    A stop signal thus interrupts only the waiting thread, which then stops the stream cleanly.
+    """
+    arguments.requests.hold()  # defer signals until there is a running stream to stop
     try:
         handle.start()
         arguments.requests.let_go()
@@ -156,7 +162,7 @@ def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> StreamResult
 
 
 def _show(handle: StreamHandle) -> None:
-    """Shows how far the stream is, until it ends."""
+    """Displays a progress line until the stream ends."""
     from mrcore.cli.streams.stream_lines import progress_text
     from mrcore.runtime.progress.status_line import StatusLine
 

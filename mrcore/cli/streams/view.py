@@ -1,6 +1,6 @@
-"""``mrcore view``: lists, shows and asks views in folders.
+"""``mrcore view``: lists, describes and queries materialized views.
 
-:mod:`mrcore.cli.streams.view_rebuild` writes their batch parts.
+``view rebuild`` is in :mod:`mrcore.cli.streams.view_rebuild`.
 """
 
 from __future__ import annotations
@@ -25,12 +25,14 @@ mrcore view get totals/ DE --top 3 --by total
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore view`` and its subcommands."""
     about = "Query and rebuild views. A view serves key lookups from a batch result, a stream, or both."
     actions = add_command(verbs, "view COMMAND ...", "query and rebuild materialized views", about=about).add_commands()
-    lists = add_command(actions, "list [options] [DIR ...]", "list views", "mrcore view list")
-    lists.set_defaults(run=run_list)
-    lists.add_argument("views", nargs="*", metavar="DIR", help="a view or a directory of views (default: . and views)")
+    list_parser = add_command(actions, "list [options] [DIR ...]", "list views", "mrcore view list")
+    list_parser.set_defaults(run=run_list)
+    list_parser.add_argument(
+        "views", nargs="*", metavar="DIR", help="a view or a directory of views (default: . and views)"
+    )
     show = add_command(actions, "show [options] VIEW", "show a view's columns and parts", "mrcore view show counts/")
     show.set_defaults(run=run_show)
     get = add_command(
@@ -50,33 +52,40 @@ def add_parser(verbs: Commands) -> None:
     get.add_argument("--by", metavar="COLUMN", help="column by which --top ranks")
     get.add_argument("--limit", type=int, default=100, metavar="N", help="maximum number of rows (default: 100)")
     get.add_argument("-q", "--quiet", action="store_true", help="omit the 'as of' line")
-    for action in (lists, show, get):
+    for action in (list_parser, show, get):
         action.add_argument("--json", action="store_true", help="print JSON")
         add_verbose(action)
     add_rebuild(actions)
 
 
 def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints the list of views. One that is damaged gets a note, and makes the exit status 1."""
+    """Prints the list of views. A corrupt view is reported on standard error, and makes the exit status 1."""
     from mrcore.cli.printing.tables import table
     from mrcore.views.queries import facts_of, folders_in
     from mrcore.views.reader import ServedView
 
     check_open()
-    found = {}
+    views = {}
     status = 0
-    for folder in folders_in(map(os.fsencode, arguments.views or PLACES)):
+    for directory in folders_in(map(os.fsencode, arguments.views or PLACES)):
         try:
-            found[shown(folder)] = facts_of(ServedView(folder).now())
+            views[shown(directory)] = facts_of(ServedView(directory).now())
         except MrcoreError as error:
             write_note(f"mrcore: {error}")
             status = 1
     if arguments.json:
-        _write_json(list(found.values()))
-    elif found:
+        _write_json(list(views.values()))
+    elif views:
         rows = [
-            (shown(one.name), str(one.as_of.version), _keys(one.batch), _keys(one.live), one.stream or "-", folder)
-            for folder, one in found.items()
+            (
+                shown(view.name),
+                str(view.as_of.version),
+                _keys(view.batch),
+                _keys(view.live),
+                view.stream or "-",
+                directory,
+            )
+            for directory, view in views.items()
         ]
         write_out(*table(("NAME", "VERSION", "BATCH", "LIVE", "STREAM", "FOLDER"), rows))
     elif not status:
@@ -85,7 +94,7 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints what a view is made of."""
+    """Prints a view's version, columns, key and parts."""
     from mrcore.views.queries import facts_of
     from mrcore.views.reader import ServedView
 
@@ -99,7 +108,7 @@ def run_show(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 
 def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints rows, with TAB between their values."""
+    """Queries a view and prints the rows, tab-separated or as JSON. Returns 1 if a given key is not found."""
     import json
 
     from mrcore.views.queries import ViewQuestion, answer
@@ -107,23 +116,24 @@ def run_get(arguments: argparse.Namespace, closed: set[int]) -> int:
 
     check_open()
     prefix = None if arguments.prefix is None else os.fsencode(arguments.prefix)
-    question = ViewQuestion([*map(os.fsencode, arguments.key)], prefix, arguments.top, arguments.by, arguments.limit)
-    moment = ServedView(find_view(arguments)).now()
-    found = answer(moment, question)
+    query = ViewQuestion([*map(os.fsencode, arguments.key)], prefix, arguments.top, arguments.by, arguments.limit)
+    snapshot = ServedView(find_view(arguments)).now()
+    result = answer(snapshot, query)
     if arguments.json:
-        _write_json(found)
+        _write_json(result)
     else:
-        head = [list(found.rows[0])] if found.rows and moment.version.current.form.columns else []
-        for row in (*head, *[list(row.values()) for row in found.rows]):
-            line = "\t".join([shown(one) if type(one) is str else json.dumps(one) for one in row])
+        header = [list(result.rows[0])] if result.rows and snapshot.version.current.form.columns else []
+        for row in (*header, *[list(row.values()) for row in result.rows]):
+            line = "\t".join([shown(value) if type(value) is str else json.dumps(value) for value in row])
             write_pieces([line.encode() + b"\n"])
-        if found.next or not arguments.quiet:
-            more = ": more rows follow: raise --limit" if found.next else ""
-            write_note(f"mrcore: as of {_as_of(found.as_of)}{more}")
-    return 0 if found.rows or not arguments.key else 1
+        if result.next or not arguments.quiet:
+            limit_hint = ": more rows follow: raise --limit" if result.next else ""
+            write_note(f"mrcore: as of {_as_of(result.as_of)}{limit_hint}")
+    return 0 if result.rows or not arguments.key else 1
 
 
 def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
+    """Returns the (label, text) pairs that ``mrcore view show`` prints."""
     lines = [
         ("view", facts.name),
         ("as of", _as_of(facts.as_of)),
@@ -139,8 +149,9 @@ def _lines_of(facts: ViewFacts) -> list[tuple[str, str]]:
 
 
 def _as_of(as_of: ViewAsOf) -> str:
-    known = {"version": as_of.version, "cut": as_of.cut, "epoch": as_of.epoch, "watermark": as_of.watermark}
-    return ", ".join([f"{name} {value}" for name, value in known.items() if value is not None])
+    """Formats how current a view is: its version, cut, epoch and watermark, where known."""
+    fields = {"version": as_of.version, "cut": as_of.cut, "epoch": as_of.epoch, "watermark": as_of.watermark}
+    return ", ".join([f"{name} {value}" for name, value in fields.items() if value is not None])
 
 
 def _keys(parts: ViewParts | None) -> str:
@@ -148,6 +159,7 @@ def _keys(parts: ViewParts | None) -> str:
 
 
 def _parts(parts: ViewParts | None) -> str:
+    """Formats the key count, file count and size of a view's batch or live part."""
     from mrcore.cli.streams.stream_lines import counted
 
     if parts is None:

@@ -1,4 +1,4 @@
-"""``mrcore view rebuild``: cuts the stream of a view, runs the batch job up to the cut, and switches the view to it."""
+"""``mrcore view rebuild``: recomputes a view as a batch job up to its stream's offsets, then switches to it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.dataflow.unbounded.view_ends import ViewResult
 
 PLACES = (".", "views")
-"""Where a view is looked for by its name."""
+"""The directories searched by default for a view that is given by name."""
 _EXAMPLES = """\
 mrcore view rebuild counts --every 1h
 mrcore view rebuild views/ --state counts.state   # first time, without at=
@@ -36,13 +36,13 @@ after the first rebuild is reported and retried at the next interval.
 
 
 def add_rebuild(actions: Commands) -> None:
-    """Adds the action."""
+    """Registers ``mrcore view rebuild``."""
     usage = "rebuild [options] VIEW [JOB.py[:NAME] [PATH ...]]"
     parser = add_command(actions, usage, "recompute the batch part of a view", _EXAMPLES, _NOTES)
     parser.set_defaults(run=run, job_arguments=[])
     parser.add_argument("view", metavar="VIEW", help="the view's directory or name")
     parser.add_argument("job", nargs="?", metavar="JOB.py[:NAME]", help="the function (default: the stream's)")
-    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="its input files")
+    parser.add_argument("paths", nargs="*", metavar="PATH", default=[], help="the function's input files")
     parser.add_argument("--every", metavar="TIME", help="repeat at this interval, such as 1h, until Ctrl-C")
     parser.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
     parser.add_argument("--state", metavar="DIR", help="the stream's state (default: recorded in the view)")
@@ -55,11 +55,11 @@ def add_rebuild(actions: Commands) -> None:
 
 
 def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> bytes:
-    """Returns the folder of the view that the user means by a path or a name.
+    """Returns the directory of the view that the user gave as a path or a name.
 
     Raises:
-        InputError: there is none.
-        UsageError: there are several.
+        InputError: no such view exists, and ``may_be_new`` is false.
+        UsageError: several views have that name.
     """
     from mrcore.views.documents import CURRENT
     from mrcore.views.queries import folders_by_name
@@ -67,14 +67,14 @@ def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> byt
     path = os.path.realpath(os.fsencode(arguments.view))
     if os.path.lexists(os.path.join(path, CURRENT)):
         return path
-    known = folders_by_name(map(os.fsencode, arguments.views or PLACES))
-    found = known.get(arguments.view, [path] if may_be_new else [])
-    if not found:
-        remedy = did_you_mean(arguments.view, known) or ": name its directory, or add --views DIR"
+    directories_by_name = folders_by_name(map(os.fsencode, arguments.views or PLACES))
+    matches = directories_by_name.get(arguments.view, [path] if may_be_new else [])
+    if not matches:
+        remedy = did_you_mean(arguments.view, directories_by_name) or ": name its directory, or add --views DIR"
         raise InputError(f"no view: {shown(arguments.view)}{remedy}")
-    if len(found) > 1:
-        raise UsageError(f"ambiguous view name: {', '.join(map(shown, found))}: name one of these directories")
-    return found[0]
+    if len(matches) > 1:
+        raise UsageError(f"ambiguous view name: {', '.join(map(shown, matches))}: name one of these directories")
+    return matches[0]
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
@@ -83,26 +83,30 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.windowing.times import parse_duration
 
     every_s = None if arguments.every is None else parse_duration(arguments.every, "--every", least=1) / 1e6
-    folder = find_view(arguments, may_be_new=bool(arguments.state or arguments.job))
+    directory = find_view(arguments, may_be_new=bool(arguments.state or arguments.job))
     if arguments.requests.is_installed:
         own_process(arguments)
     with prints_are_notes():
-        dataset = _dataset_of_file(arguments, folder) if arguments.job else None
-        rebuild = functools.partial(_rebuild, arguments, folder, dataset)
-        began_s = time.monotonic()
+        dataset = _dataset_of_file(arguments, directory) if arguments.job else None
+        rebuild = functools.partial(_rebuild, arguments, directory, dataset)
+        start_s = time.monotonic()
         rebuild()
         while every_s is not None:
-            while (left_s := began_s + every_s - time.monotonic()) > 0:
-                time.sleep(min(left_s, 3600))
-            began_s = time.monotonic()
+            while (remaining_s := start_s + every_s - time.monotonic()) > 0:
+                time.sleep(min(remaining_s, 3600))
+            start_s = time.monotonic()
             try:
                 rebuild()
-            except MrcoreError as error:  # the stream may be starting again, or somebody makes room on the disk
+            except MrcoreError as error:  # may be temporary, as with a restarting stream or a full disk
                 write_note(f"mrcore: rebuild failed, the view is unchanged: {shown(str(error))}")
     return 0
 
 
 def _rebuild(arguments: argparse.Namespace, folder: bytes, dataset: Dataset[Any] | None) -> None:
+    """Writes a new version of the view, from ``dataset`` or, if that is None, from the running stream's plan.
+
+    Unbounded input is read up to the stream's current source offsets.
+    """
     from mrcore.connectors.files.cut import Cut
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.executors import Local
@@ -122,7 +126,10 @@ def _rebuild(arguments: argparse.Namespace, folder: bytes, dataset: Dataset[Any]
 
 
 def _stream_of(arguments: argparse.Namespace, folder: bytes) -> tuple[bytes, str | None]:
-    """Returns the state of the stream, and the name of its view. A later stream may have replaced that of last time."""
+    """Returns the state directory of the view's stream, and the view's name.
+
+    They are looked up for each rebuild, because another stream may have taken over the view.
+    """
     from mrcore.views.switch import read_current
 
     if arguments.state is not None:
@@ -136,6 +143,7 @@ def _stream_of(arguments: argparse.Namespace, folder: bytes) -> tuple[bytes, str
 
 
 def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[Any]:
+    """Loads the user's file, and returns the dataset that its function builds."""
     from types import FunctionType
 
     from mrcore.cli.jobs.run import make_job
@@ -147,7 +155,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
         return isinstance(value, FunctionType) and not value.__name__.startswith("_")
 
     def take(made: object, name: str) -> Dataset[Any]:
-        if isinstance(made, Sink):  # the function that the stream runs
+        if isinstance(made, Sink):  # a stream's function may return a sink: use its input
             return Dataset(made.end.inputs[0])
         if not isinstance(made, Dataset):
             raise UsageError(f"{name} returned {type(made).__name__}: return a dataset")

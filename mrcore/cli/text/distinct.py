@@ -1,4 +1,4 @@
-"""``mrcore distinct``: counts or prints the different words or lines."""
+"""``mrcore distinct``: counts or prints the distinct words or lines."""
 
 from __future__ import annotations
 
@@ -18,16 +18,16 @@ mrcore distinct --approx --tokenizer unicode --lower corpus/
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore distinct``."""
     about = "Print the number of distinct words or lines, or with --values each of them once, sorted bytewise."
     parser = add_verb(verbs, "distinct [options] [PATH ...]", "count distinct words or lines", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
-    what = parser.common
-    what.add_argument(
+    common = parser.common
+    common.add_argument(
         "--of", choices=("tokens", "lines"), default=Unstated("tokens"), help="what to count (default: tokens)"
     )
-    what.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
-    what.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
+    common.add_argument("--values", action="store_true", help="print the values, one per line, instead of their number")
+    common.add_argument("--approx", action="store_true", help="estimate the number with HyperLogLog (error 0.81%%)")
     add_keys(parser)
     add_common(parser, parts=False)
     add_topic_input(parser)
@@ -35,7 +35,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore distinct`` and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native, text_of
     from mrcore.engine.spec import KeyExtraction
     from mrcore.plan.nodes import Distinct, Size, Tokens
