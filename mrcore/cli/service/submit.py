@@ -33,11 +33,11 @@ _NOTES = """\
 Paths refer to the service's machine. Relative paths start at its first allowed directory, or at the current one if you
 run the service on this machine. The service reaches URLs with its own settings and credentials. JOB.py is uploaded with
 the Python files and packages in its directory, and so are the shipped files of a streaming job. Models and tokenizers
-must be files on the service's machine. --key is the idempotency key, so the keys of sort are written -k.
+must be files on the service's machine. --key is the idempotency key, so use -k for sort keys.
 
-Disorder under sort -c fails the job. grep runs on the service's machine and prints absolute paths; without a match the
-job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks secret is
-refused, and --wait prints the counters.
+sort -c fails the job if the input is unsorted. grep runs on the service's machine and prints absolute paths; without a
+match the job succeeds, but --wait exits with 1. For streaming, -cmdenv is hidden from viewers, a -D whose name looks
+secret is rejected, and --wait prints the counters.
 """
 _OURS = ("json", "progress", "quiet", "verbose", "token-file")  # handled by submit itself, not sent to the service
 _INSTEAD = {
@@ -158,9 +158,8 @@ def _submit(arguments: argparse.Namespace) -> ServedHandle:
 
             del options["conf"]
             options["D"] = [*assignments_in(arguments.conf), *arguments.properties]
-        if (
-            arguments.numReduceTasks is not None
-        ):  # the field has no 0. As the last property, this wins as the option does
+        if arguments.numReduceTasks is not None:
+            # The `reducers` field cannot be 0, so send a property. It goes last, to override -D as the option does.
             options["jobconf"] = [*arguments.jobconf, f"mapreduce.job.reduces={arguments.numReduceTasks}"]
     return client.submit(
         getattr(arguments, "job", verb),

@@ -154,7 +154,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
     def is_default(value: object) -> bool:
         return isinstance(value, FunctionType) and not value.__name__.startswith("_")
 
-    def take(made: object, name: str) -> Dataset[Any]:
+    def to_dataset(made: object, name: str) -> Dataset[Any]:
         if isinstance(made, Sink):  # a stream's function may return a sink: use its input
             return Dataset(made.end.inputs[0])
         if not isinstance(made, Dataset):
@@ -165,7 +165,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
     with contextlib.suppress(UsageError):  # a view may have no stream
         state = _stream_of(arguments, folder)[0]
     with stream_state(state):
-        return make_job(arguments, is_default, take)
+        return make_job(arguments, is_default, to_dataset)
 
 
 def _summary(result: ViewResult) -> str:
