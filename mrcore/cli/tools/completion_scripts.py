@@ -61,27 +61,30 @@ complete -F _mrcore mrcore
 
 
 def _bash(commands: Sequence[Command]) -> str:
+    """Returns the bash script, with ``case`` branches for subcommands, option values, flags and positionals."""
     paths = list[str]()
     values = list[str]()
     flags = list[str]()
-    places = list[str]()
+    positionals = list[str]()
     for command in commands:
         name = " ".join(command.path)
         if command.path:
             paths.append(f'            "{" ".join(command.path[:-1])}/{command.path[-1]}") command="{name}" ;;')
         for flag in command.flags:
             if flag.value is not None and not flag.is_optional:
-                cases = "|".join(f'"{name}/{one}"' for one in flag.names)
+                cases = "|".join(f'"{name}/{flag_name}"' for flag_name in flag.names)
                 values.append(f"        {cases}) want={_bash_want(flag.value)} ;;")
         flags.append(f'            "{name}") want="words {" ".join(n for f in command.flags for n in f.names)}" ;;')
-        for index, place in enumerate(command.places):
-            number = index if index + 1 < len(command.places) else "*"  # the last one stands for all further ones
-            places.append(f'            "{name}/"{number}) want={_bash_want(place)} ;;')
-    parts = {"paths": paths, "values": values, "flags": flags, "places": places}
+        for index, positional in enumerate(command.places):
+            # The last entry also covers any further arguments.
+            number = index if index + 1 < len(command.places) else "*"
+            positionals.append(f'            "{name}/"{number}) want={_bash_want(positional)} ;;')
+    parts = {"paths": paths, "values": values, "flags": flags, "places": positionals}
     return _BASH % {part: "\n".join(lines) for part, lines in parts.items()}
 
 
 def _bash_want(value: Value) -> str:
+    """Returns the value for the bash script's ``want`` variable, which selects the kind of completion."""
     kinds = {FILE: "files", FOLDER: "folders", JOB: "jobs"}
     return kinds.get(value.kind) or (f'"words {" ".join(value.words)}"' if value.words else "nothing")
 
@@ -107,18 +110,21 @@ def _zsh(commands: Sequence[Command]) -> str:
 
 
 def _zsh_function(command: Command, commands: Sequence[Command]) -> str:
-    inner = [one for one in commands if one.path[:-1] == command.path and one.path]
+    """Returns the zsh function that completes a command, or dispatches to the functions of its subcommands."""
+    children = [child for child in commands if child.path[:-1] == command.path and child.path]
     specs = [spec for flag in command.flags for spec in _zsh_flags(flag)]
-    if not inner:
+    if not children:
         last = len(command.places) - 1
-        specs += [f"{'*' if i == last else i + 1}:{_zsh_value(place)}" for i, place in enumerate(command.places)]
+        specs += [
+            f"{'*' if i == last else i + 1}:{_zsh_value(positional)}" for i, positional in enumerate(command.places)
+        ]
         return f"{_zsh_name(command)}() {{\n    _arguments -s \\\n{_zsh_lines(specs)}\n}}"
     specs += ["1: :->which", "*:: :->rest"]
-    described = "\n".join(f"                {_quoted(f'{one.path[-1]}:{one.about}')}" for one in inner)
-    cases = "\n".join(f"                {one.path[-1]}) {_zsh_name(one)} ;;" for one in inner)
+    descriptions = "\n".join(f"                {_quoted(f'{child.path[-1]}:{child.about}')}" for child in children)
+    cases = "\n".join(f"                {child.path[-1]}) {_zsh_name(child)} ;;" for child in children)
     return (
         f"{_zsh_name(command)}() {{\n    local line state\n    _arguments -C -s \\\n{_zsh_lines(specs)}\n"
-        f"    case $state in\n        which)\n            local -a known=(\n{described}\n            )\n"
+        f"    case $state in\n        which)\n            local -a known=(\n{descriptions}\n            )\n"
         f"            _describe command known ;;\n        rest)\n            case $line[1] in\n{cases}\n"
         "            esac ;;\n    esac\n}"
     )
@@ -133,10 +139,14 @@ def _zsh_lines(specs: Sequence[str]) -> str:
 
 
 def _zsh_flags(flag: Flag) -> list[str]:
-    about = flag.about.replace("\\", "\\\\").replace("[", "\\[").replace("]", "\\]")
+    """Returns a zsh ``_arguments`` specification for each spelling of an option."""
+    description = flag.about.replace("\\", "\\\\").replace("[", "\\[").replace("]", "\\]")
     value = "" if flag.value is None else f"{'::' if flag.is_optional else ':'}{_zsh_value(flag.value)}"
-    together = f"({' '.join(flag.names)})" if len(flag.names) > 1 else ""
-    return [f"{together}{name}{'=' if value and name[:2] == '--' else ''}[{about}]{value}" for name in flag.names]
+    exclusion_list = f"({' '.join(flag.names)})" if len(flag.names) > 1 else ""
+    return [
+        f"{exclusion_list}{name}{'=' if value and name[:2] == '--' else ''}[{description}]{value}"
+        for name in flag.names
+    ]
 
 
 def _zsh_value(value: Value) -> str:
@@ -173,33 +183,39 @@ complete -c mrcore -f
 
 
 def _fish(commands: Sequence[Command]) -> str:
+    """Returns the fish script, with one ``complete`` line per subcommand, option and positional argument."""
     lines = list[str]()
     for command in commands:
-        inner = [one for one in commands if one.path and one.path[:-1] == command.path]
-        condition = _fish_condition(command, inner)
-        lines += [f"{condition} -a {one.path[-1]} -d {_fish_quoted(one.about)}" for one in inner]
+        children = [child for child in commands if child.path and child.path[:-1] == command.path]
+        condition = _fish_condition(command, children)
+        lines += [f"{condition} -a {child.path[-1]} -d {_fish_quoted(child.about)}" for child in children]
         lines += [f"{condition}{_fish_flag(flag)}" for flag in command.flags]
-        if not inner:
-            lines += [f"{condition}{_fish_value(place, here=True)}" for place in command.places]
+        if not children:
+            lines += [f"{condition}{_fish_value(positional, here=True)}" for positional in command.places]
     return _FISH % "\n".join(lines)
 
 
-def _fish_condition(command: Command, inner: Sequence[Command]) -> str:
+def _fish_condition(command: Command, children: Sequence[Command]) -> str:
+    """Returns the start of a fish ``complete`` line that applies to ``command`` but not to its subcommands."""
     if not command.path:
         return "complete -c mrcore -n __fish_use_subcommand"
-    at = f"__mrcore_at {' '.join(command.path)}"
-    names = " ".join(one.path[-1] for one in inner)
-    return f"complete -c mrcore -n '{at}{f'; and not __fish_seen_subcommand_from {names}' if inner else ''}'"
+    test = f"__mrcore_at {' '.join(command.path)}"
+    names = " ".join(child.path[-1] for child in children)
+    return f"complete -c mrcore -n '{test}{f'; and not __fish_seen_subcommand_from {names}' if children else ''}'"
 
 
 def _fish_flag(flag: Flag) -> str:
+    """Returns the arguments of fish's ``complete`` that describe one option."""
     names = "".join(f" -l {n[2:]}" if n.startswith("--") else f" -s {n[1:]}" for n in flag.names)
     value = "" if flag.value is None or flag.is_optional else f" -r{_fish_value(flag.value)}"
     return f"{names}{value} -d {_fish_quoted(flag.about)}"
 
 
 def _fish_value(value: Value, *, here: bool = False) -> str:
-    """Returns the options for a value. ``here``: it is an argument, for which fish offers no files by itself."""
+    """Returns the arguments of fish's ``complete`` that describe a value.
+
+    ``here`` marks a positional argument, for which file completion is already off.
+    """
     if value.kind == FILE:
         return " -F"
     if value.kind == FOLDER:

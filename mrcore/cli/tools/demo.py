@@ -15,10 +15,10 @@ The directory is created if it is missing. Missing files are added, and no file 
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore demo``."""
     parser = add_command(verbs, "demo DIR", "write sample files for the manual's examples", "mrcore demo demo/", _NOTES)
     parser.set_defaults(run=run)
-    parser.add_argument("directory", metavar="DIR", help="where the files go")
+    parser.add_argument("directory", metavar="DIR", help="directory for the sample files")
     add_verbose(parser)
 
 
@@ -35,21 +35,22 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError(f"{shown(directory)} is not a directory: name a new one for the sample files, such as demo/")
 
     files = {os.fsencode(os.path.join(directory, name)): content for name, content in sample_files().items()}
-    # All files are checked first, so that a refusal leaves the directory as it was.
+    # Check all files first, so that a conflict leaves the directory unchanged.
     missing = [path for path, content in files.items() if not _is_present(path, content)]
     for path in missing:
         with writing(path):
             os.makedirs(os.path.dirname(path), exist_ok=True)
-            write_atomically(path, files[path], concurrent=True)  # whose temporary name is not a user's PATH.new
+            # `concurrent` picks a temporary name that cannot overwrite a user's PATH.new.
+            write_atomically(path, files[path], concurrent=True)
     write_out(*[shown(path) for path in files])
     return 0
 
 
 def _is_present(path: bytes, content: bytes) -> bool:
-    """Returns whether an earlier run wrote the file.
+    """Returns whether the file already exists with exactly this content.
 
     Raises:
-        OutputExistsError: something else has its name.
+        OutputExistsError: the path exists with other content, or is not a file.
     """
     from mrcore.storage.filesystem.files import reading
 

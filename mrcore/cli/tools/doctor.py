@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.options import Options
 
-    Check = Callable[[], str | tuple[str, list[str]]]  # returns what it found, perhaps with warnings, or raises
+    Check = Callable[[], str | tuple[str, list[str]]]  # returns a summary, optionally with warnings, or raises
 
 _OPTIONAL_MODULES = {
     "ssl": "clusters and HTTPS", "sqlite3": "the service and its tokens", "ctypes": "Raft coordinators",
@@ -40,7 +40,7 @@ ANSWER = [(b"be", 2), (b"not", 1), (b"or", 1), (b"to", 2)]
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore doctor``."""
     parser = add_command(
         verbs,
         "doctor [options] [DIR|URL ...]",
@@ -81,14 +81,15 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     if urls := [url for url in urls if not names_server(url)]:
         from mrcore.cli.tools.doctor_store import StoreChecks
 
-        for store in [StoreChecks(url) for url in urls]:  # all settings are noted before a check changes them
+        for store in [StoreChecks(url) for url in urls]:  # capture all settings before a check changes them
             write_out("", shown(store.url))
             failed += _report(store.checks(), "credentials", "list")
     return 1 if failed else 0
 
 
 def _checks_of_installation(arguments: argparse.Namespace) -> dict[str, Check]:
-    folders = [path for path in arguments.folders if not is_url(path)]
+    """Returns the checks of the installation and the given directories, plus those of ``--cluster``, by name."""
+    directories = [path for path in arguments.folders if not is_url(path)]
     checks: dict[str, Check] = {
         "python": _python,
         "kernels": _kernels,
@@ -98,7 +99,7 @@ def _checks_of_installation(arguments: argparse.Namespace) -> dict[str, Check]:
         "system calls": _system_calls,
         "temporary files": _temporary,
         "job history": _history,
-        **{f"folder {shown(path)}": functools.partial(_folder, path) for path in folders},
+        **{f"folder {shown(path)}": functools.partial(_folder, path) for path in directories},
         "in-process count": lambda: _count(0),
         "worker count": lambda: _count(1),
     }
@@ -110,19 +111,19 @@ def _checks_of_installation(arguments: argparse.Namespace) -> dict[str, Check]:
     return checks
 
 
-def _report(checks: dict[str, Check], *basic: str) -> int:
-    """Prints the findings, and returns how many checks failed. None runs after a basic one that failed."""
+def _report(checks: dict[str, Check], *prerequisites: str) -> int:
+    """Runs the checks, prints their results, and returns how many failed. Stops if one of ``prerequisites`` fails."""
     failed = 0
     for name, check in checks.items():
         try:
-            found = check()
-            summary, warnings = (found, []) if isinstance(found, str) else found
+            result = check()
+            summary, warnings = (result, []) if isinstance(result, str) else result
             line = f"{painted('ok', GREEN)}    {name}: {shown(summary)}"
             line += "".join(f"\n{painted('warn', YELLOW)}  {name}: {shown(warning)}" for warning in warnings)
-        except Exception as error:  # any error is a finding here
+        except Exception as error:  # any error is reported as a failed check
             failed += 1
             line = f"{painted('FAIL', RED)}  {name}: {type(error).__name__}: {shown(str(error))}"
-            if name in basic:  # the checks after it would fail in the same way
+            if name in prerequisites:  # the checks after it would fail in the same way
                 write_out(without_secrets(line), is_raw=True)
                 break
         write_out(without_secrets(line), is_raw=True)
@@ -130,6 +131,7 @@ def _report(checks: dict[str, Check], *basic: str) -> int:
 
 
 def _python() -> tuple[str, list[str]]:
+    """Returns the interpreter's path, with a warning for each optional function or module that it lacks."""
     import importlib
 
     warnings = [
@@ -146,12 +148,14 @@ def _python() -> tuple[str, list[str]]:
 
 
 def _kernels() -> str:
+    """Returns which CPU-specific variant of the kernels is active, and which are available."""
     from mrcore.kernels.base import cpu
 
     return f"CPU path {cpu.active()} of {', '.join(cpu.available())}"
 
 
 def _hash() -> str:
+    """Checks the native XXH3 implementation against the xxhash package."""
     import xxhash
 
     from mrcore.kernels.base.hash import xxh3_64
@@ -164,6 +168,7 @@ def _hash() -> str:
 
 
 def _cores() -> str:
+    """Returns a summary of the usable CPU cores and what limits them."""
     from mrcore.resources import cores
 
     allowed = len(os.sched_getaffinity(0))
@@ -172,6 +177,7 @@ def _cores() -> str:
 
 
 def _memory() -> str:
+    """Returns a summary of the available memory, its limits and the transparent huge page setting."""
     from mrcore.base.config import show_size
     from mrcore.resources import address_space_limit, available_memory, memory_limits
 
@@ -188,6 +194,7 @@ def _memory() -> str:
 
 
 def _system_calls() -> tuple[str, list[str]]:
+    """Returns whether seccomp filters system calls, with a warning for each useful call that is unavailable."""
     from mrcore.kernels.system.process import open_watches, pidfd_open
     from mrcore.resources import has_syscall_filter
 
@@ -208,6 +215,7 @@ def _system_calls() -> tuple[str, list[str]]:
 
 
 def _can_query_clock() -> bool:
+    """Whether this process may call adjtimex, which a seccomp filter can forbid."""
     from mrcore.distributed.raft.takeover import survives_clock_query
     from mrcore.resources import kernel_clock
 
@@ -224,12 +232,14 @@ def _folder(path: str | bytes) -> tuple[str, list[str]]:
 
 
 def _temporary() -> tuple[str, list[str]]:
+    """Checks the file system of the default temporary directory."""
     from mrcore.storage.intermediate.workdir import default_tmp
 
     return _folder(default_tmp())
 
 
 def _history() -> tuple[str, list[str]]:
+    """Checks the job history directory. If it is unusable, that is a warning rather than a failure."""
     from mrcore.storage.job_history.history_files import jobs_folder
 
     try:
@@ -239,6 +249,7 @@ def _history() -> tuple[str, list[str]]:
 
 
 def _count(workers: int) -> str:
+    """Runs a test word count with ``workers`` worker processes, and returns a summary with its duration."""
     from mrcore.plan.options import Options
 
     where = f"a worker started by {sys.executable}" if workers else "this process"
@@ -246,7 +257,7 @@ def _count(workers: int) -> str:
 
 
 def count_words(options: Options) -> float:
-    """Counts the words of a small file; returns how many seconds that took.
+    """Runs a word count on a tiny file, and returns the elapsed seconds.
 
     Raises:
         ValueError: the answer is wrong.
@@ -264,7 +275,7 @@ def count_words(options: Options) -> float:
         with open(path, "wb") as file:
             file.write(CORPUS)
         counts = graph_of(Collect(Group(Tokens(Scan((path,))), Counting())))
-        found = run_graph(counts, options).elements
-    if found != ANSWER:
-        raise ValueError(f"wrong answer: {found!r}")
+        result = run_graph(counts, options).elements
+    if result != ANSWER:
+        raise ValueError(f"wrong answer from the test word count: {result!r}")
     return time.monotonic() - start

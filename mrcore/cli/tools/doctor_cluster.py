@@ -1,4 +1,4 @@
-"""What ``mrcore doctor --cluster`` checks: the coordinator, its workers, and how fast outputs come from them."""
+"""The checks of ``mrcore doctor --cluster``: the coordinator, the workers, and the speed of fetching outputs."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 _FETCHED_BYTES = 8 << 20
 _OUTPUTS = 4
 _ANSWER_S = 20.0
-_RING_S = 20.0  # to begin, or to find out who has died
+_RING_S = 20.0  # time allowed for the ring to form, or to detect dead members
 _DIALS_AT_ONCE = 32
 _FAULTS_SHOWN = 3
 _CONNECTED = ("live", "avoided", "draining")
 
 
 def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> dict[str, Callable[[], str]]:
-    """Returns the checks by name. Each returns what it has found, or raises what is wrong.
+    """Returns the cluster checks by name. Each returns a summary, or raises an error that describes the problem.
 
     Args:
         place: the cluster.
@@ -40,7 +40,7 @@ def checks_of(place: ClusterPlace, count_words: Callable[[Options], float]) -> d
 
 
 def _reach(place: ClusterPlace) -> str:
-    """Opens a job, for which the coordinator must answer, take the token and have workers of this build."""
+    """Opens a job to check that the coordinator responds, accepts the token and has workers of this build."""
     from mrcore.distributed.builds import own_build
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.executor import ClusterExecutor
@@ -53,14 +53,14 @@ def _reach(place: ClusterPlace) -> str:
         temporary(default_tmp()) as work,
         ClusterExecutor(cluster_at(place), JobFiles(work.path, default_tmp()), RetryPolicy()) as executor,
     ):
-        took = time.monotonic() - start
+        seconds = time.monotonic() - start
     if not executor.slots:
         raise WorkerLostError(f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions")
-    return f"answers in {1000 * took:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
+    return f"answers in {1000 * seconds:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
 
 
 def _dial_workers(place: ClusterPlace) -> str:
-    """Looks for workers that are refused, and for those that this machine or other workers cannot fetch from."""
+    """Checks that no worker was rejected, and that this machine and other workers can reach every data port."""
     from concurrent.futures import ThreadPoolExecutor
 
     from mrcore.distributed.coordinator.loopback_workers import are_loopback
@@ -76,6 +76,7 @@ def _dial_workers(place: ClusterPlace) -> str:
     tls = dialler_context()
 
     def fault_of(worker: SeenWorker) -> str:
+        """Returns why the worker's data port is unreachable, or "" if it is reachable."""
         if are_loopback(worker.addresses) and public_hosts - {worker.host}:
             return f"{worker.name} has the loopback address {worker.addresses[0]}: name another with --advertise"
         reasons = []
@@ -83,69 +84,72 @@ def _dial_workers(place: ClusterPlace) -> str:
             if not (reason := why_unreachable(address, tls)):
                 return ""
             reasons.append(f"{address}: {reason}")
-        how = "open that port, or name another address with --advertise"
-        return f"this machine cannot fetch from {worker.name}: {', '.join(reasons)}: {how}"
+        remedy = "open that port, or name another address with --advertise"
+        return f"this machine cannot fetch from {worker.name}: {', '.join(reasons)}: {remedy}"
 
     faults = [f"the coordinator refuses {refusal.worker}: {refusal.reason}" for refusal in view.refusals]
     with ThreadPoolExecutor(_DIALS_AT_ONCE) as threads:
         faults += filter(None, threads.map(fault_of, workers))
     if faults:
-        more = f"; and {len(faults) - _FAULTS_SHOWN} more" if len(faults) > _FAULTS_SHOWN else ""
-        raise WorkerLostError("; ".join(faults[:_FAULTS_SHOWN]) + more)
+        omitted = f"; and {len(faults) - _FAULTS_SHOWN} more" if len(faults) > _FAULTS_SHOWN else ""
+        raise WorkerLostError("; ".join(faults[:_FAULTS_SHOWN]) + omitted)
     return f"the data ports of {len(workers)} workers answer"
 
 
 def _meet(place: ClusterPlace) -> str:
-    """Compares the workers that are connected with those that the coordinator hears on its data port."""
+    """Checks that the coordinator receives gossip from all connected workers, and that the ring is consistent."""
     from mrcore.distributed.driver.cluster_place import cluster_at
     from mrcore.distributed.driver.question import ask
     from mrcore.wire.member_views import AskMembers, AskRing, MembersView, RingView
     from mrcore.wire.view_messages import AskView, View
 
     cluster = cluster_at(place)
-    silence = WorkerLostError("the coordinator does not answer: see its log")
+    timeout_error = WorkerLostError("the coordinator does not answer: see its log")
     if cluster.proves:
         return "skipped: PBFT coordinators do not take part in gossip"
-    members = ask(cluster, AskMembers(), MembersView, _ANSWER_S, silence).members
-    heard = [one.name for one in members if one.status != "dead"]
-    own = next((", ".join(one.addresses) for one in members if one.name.startswith("~")), "its data port")
-    workers = [one for one in ask(cluster, AskView(), View, _ANSWER_S, silence).workers if one.addresses]
-    if lost := [one.name for one in workers if one.name not in heard]:
+    members = ask(cluster, AskMembers(), MembersView, _ANSWER_S, timeout_error).members
+    live_names = [member.name for member in members if member.status != "dead"]
+    data_port = next(
+        (", ".join(member.addresses) for member in members if member.name.startswith("~")), "its data port"
+    )
+    workers = [worker for worker in ask(cluster, AskView(), View, _ANSWER_S, timeout_error).workers if worker.addresses]
+    if silent := [worker.name for worker in workers if worker.name not in live_names]:
         raise WorkerLostError(
-            f"the coordinator gets no gossip from {', '.join(lost[:5])}: let workers connect to {own}, or "
+            f"the coordinator gets no gossip from {', '.join(silent[:5])}: let workers connect to {data_port}, or "
             "tasks cannot find outputs while it is down"
         )
-    give_up = time.monotonic() + _RING_S
+    deadline = time.monotonic() + _RING_S
     while True:
-        ring = ask(cluster, AskRing(), RingView, _ANSWER_S, silence)
-        wrong = ring.fault or ("" if ring.seats or ring.hosts < ring.hosts_min else "there is none")
-        if not wrong:
+        ring = ask(cluster, AskRing(), RingView, _ANSWER_S, timeout_error)
+        problem = ring.fault or ("" if ring.seats or ring.hosts < ring.hosts_min else "no ring has formed")
+        if not problem:
             break
-        if time.monotonic() >= give_up:
-            raise WorkerLostError(f"the ring of workers is inconsistent: {wrong}: see 'mrcore cluster ring'")
+        if time.monotonic() >= deadline:
+            raise WorkerLostError(f"the ring of workers is inconsistent: {problem}: see 'mrcore cluster ring'")
         time.sleep(1)
-    few = f"no ring, which needs {ring.hosts_min} hosts"
-    return f"{len(workers)} workers know each other; {f'a ring of {len(ring.seats)}' if ring.seats else few}"
+    no_ring = f"no ring, which needs {ring.hosts_min} hosts"
+    return f"{len(workers)} workers know each other; {f'a ring of {len(ring.seats)}' if ring.seats else no_ring}"
 
 
 def _count(place: ClusterPlace, count_words: Callable[[Options], float]) -> str:
+    """Runs a test word count on the cluster, and returns a summary with its duration."""
     from mrcore.plan.options import Options
 
     return f"correct, {1000 * count_words(Options(workers=1, cluster=place)):.0f} ms"
 
 
 def _fetch(place: ClusterPlace) -> str:
-    """Has workers write some outputs, which this process then fetches from their data ports."""
+    """Times a job whose workers write random data, which this process then fetches from their data ports."""
     import mrcore as mr
 
     executor = mr.Cluster(place.coordinator, None if place.token_file is None else os.fsdecode(place.token_file))
     start = time.monotonic()
-    found = mr.from_items(range(_OUTPUTS)).map(_noise).collect(executor)
-    took = time.monotonic() - start
-    size = sum(map(len, found))
+    outputs = mr.from_items(range(_OUTPUTS)).map(_noise).collect(executor)
+    seconds = time.monotonic() - start
+    size = sum(map(len, outputs))
     if size != _OUTPUTS * _FETCHED_BYTES:
         raise ValueError(f"wrong answer: {size} bytes")
-    return f"{size >> 20} MiB written and fetched in {1000 * took:.0f} ms"
+    return f"{size >> 20} MiB written and fetched in {1000 * seconds:.0f} ms"
 
 
 def _noise(number: int) -> bytes:

@@ -1,4 +1,4 @@
-"""What ``mrcore doctor`` checks of a folder: whether jobs can work on its file system, and with which fallbacks."""
+"""The directory check of ``mrcore doctor``: whether jobs can use its file system, and with which fallbacks."""
 
 from __future__ import annotations
 
@@ -10,13 +10,14 @@ from mrcore.resources import file_system_type, is_network_file_system, mount_opt
 from mrcore.storage.filesystem import probe
 from mrcore.storage.filesystem.files import writing
 
-_LOCAL_LOCKS = ("localflock", "nolock", "nobrl", "local_lock=all", "local_lock=flock")  # of Lustre, NFS and SMB
+# Mount options of Lustre, NFS and SMB with which locks are not shared between machines.
+_LOCAL_LOCKS = ("localflock", "nolock", "nobrl", "local_lock=all", "local_lock=flock")
 
 
 def check_folder(path: bytes) -> tuple[str, list[str]]:
-    """Returns a summary of a folder's file system, and a warning for each thing that it lacks.
+    """Returns a summary of a directory's file system, and a warning for each feature that it lacks.
 
-    A folder that is not there yet is checked at the place where a job would make it. Nothing is left behind.
+    If the directory does not exist yet, its nearest existing parent is checked. No files are left behind.
 
     Raises:
         MrcoreError: jobs cannot write there.
@@ -24,18 +25,19 @@ def check_folder(path: bytes) -> tuple[str, list[str]]:
     path = os.path.abspath(path)
     while not os.path.lexists(path):
         path = os.path.dirname(path)
-    with probe.scratch_folder(path) as folder, writing(path):
-        probe.check_publishing(folder)
-        if not probe.locks_exclude(folder):
+    with probe.scratch_folder(path) as scratch, writing(path):
+        probe.check_publishing(scratch)
+        if not probe.locks_exclude(scratch):
             remedy = "name a directory on another file system"
             raise OutputExistsError(f"two processes can hold the same lock: {shown(path)}: {remedy}")
-        warnings = _warnings(folder)
-        space = os.statvfs(folder)
+        warnings = _warnings(scratch)
+        space = os.statvfs(scratch)
     free_gib = space.f_bavail * space.f_frsize / (1 << 30)
     return f"{shown(path)} is writable, {file_system_type(path) or 'unknown type'}, {free_gib:.1f} GiB free", warnings
 
 
 def _warnings(folder: bytes) -> list[str]:
+    """Probes the file system in a scratch directory, and returns a warning for each missing feature."""
     has_mappings = probe.has_mappings(folder, shared=False)
     is_fuse = file_system_type(folder).partition(".")[0] == "fuse"
     checks = [
@@ -45,11 +47,11 @@ def _warnings(folder: bytes) -> list[str]:
         ),
         (
             not is_fuse and not any(option in _LOCAL_LOCKS for option in mount_options(folder)),
-            "other machines may not see its locks: use each output or state folder from one machine only",
+            "other machines may not see its locks: use each output or state directory from one machine only",
         ),
         (
             probe.deletes_open_files(folder),
-            "deleted files stay while they are open: a folder with one waits in .mrcore-trash-UID",
+            "deleted files stay while they are open: a directory that contains one is moved to .mrcore-trash-UID",
         ),
         (
             has_mappings,
@@ -60,17 +62,18 @@ def _warnings(folder: bytes) -> list[str]:
             "no shared mmap: the size of intermediate files is counted under a lock instead",
         ),
         (probe.has_hard_links(folder), "no hard links: files are copied instead"),
-        (probe.syncs_directories(folder), "no fsync of folders: a power failure may undo the last renames"),
+        (probe.syncs_directories(folder), "no fsync of directories: a power failure may undo the last renames"),
         (_has_sockets(folder), "no Unix sockets: abstract ones are used, which other network namespaces cannot reach"),
         (
             probe.has_private_folders(folder),
-            "permissions are ignored: --resume and spools refuse a folder that others may write to",
+            "permissions are ignored: --resume and spools refuse a directory that others may write to",
         ),
     ]
     return [warning for is_fine, warning in checks if not is_fine]
 
 
 def _has_sockets(folder: bytes) -> bool:
+    """Whether a Unix socket file can be created in the directory."""
     try:
         with listen(folder) as listener:
             return isinstance(listener.getsockname(), str)  # an abstract address is bytes

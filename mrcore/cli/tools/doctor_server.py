@@ -1,4 +1,4 @@
-"""What ``mrcore doctor`` prints of a Kafka cluster or a PostgreSQL database."""
+"""The checks of ``mrcore doctor`` for a Kafka cluster or a PostgreSQL database."""
 
 from __future__ import annotations
 
@@ -29,6 +29,7 @@ def report_server(url: str, table: str | None) -> int:
 
 
 def _findings(url: str, table: str | None) -> Iterable[tuple[str, str, str]]:
+    """Checks a Kafka or PostgreSQL URL, and returns (level, subject, text) for each finding."""
     if server_kind(url) == KAFKA:
         from mrcore.connectors.kafka.checks import check_brokers
         from mrcore.connectors.kafka.clients import Brokers
@@ -38,5 +39,5 @@ def _findings(url: str, table: str | None) -> Iterable[tuple[str, str, str]]:
     from mrcore.connectors.postgres.doctor import check_database
 
     if (database := database_url(url)).below:
-        raise UsageError(f"a table is no part of the URL: write {DATABASE_FORM} --table NAME")
+        raise UsageError(f"the URL must not include a table: write {DATABASE_FORM} --table NAME")
     return check_database(database.dsn, table)

@@ -1,4 +1,4 @@
-"""What ``mrcore doctor`` checks of a URL: its settings and credentials, and the requests that jobs rely on."""
+"""The checks of ``mrcore doctor`` for an object store: settings, credentials, and the requests that jobs need."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _KEYS = {"S3": "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN",
 
 
 class StoreChecks:
-    """The checks of one URL, which run in order.
+    """The checks of one object store URL. They must run in order, because later ones use earlier results.
 
     Raises:
         UsageError: the URL is invalid.
@@ -35,11 +35,11 @@ class StoreChecks:
         self._prefix, self._settings = settings_of(self.url)
         self._store_argument = access.store_argument(self.url)  # before the checks add an option
         self._scheme = self.url.partition("://")[0]
-        known = configured()["prefixes"]
-        self._configured = next((one for one in (self._prefix, f"{self._scheme}://") if one in known), "")
+        prefixes = configured()["prefixes"]
+        self._configured = next((prefix for prefix in (self._prefix, f"{self._scheme}://") if prefix in prefixes), "")
         root, key = split_url(self.url)
         literal = key if is_http(root) else re.sub(r"(?s)[^/]*[*?[].*", "", key)
-        self._place = f"{root}/{literal}"  # the object or the folder, without a pattern
+        self._place = f"{root}/{literal}"  # the object or directory, without any glob pattern
         self._folder = self._place.removesuffix("/") + "/"
         self._found: list[StoredObject] = []
         self._can_clean_up = False  # an object was created and deleted
@@ -57,21 +57,25 @@ class StoreChecks:
         }
 
     def _describe(self) -> str:
+        """Returns the ``--store`` settings that apply to the URL."""
         if not self._configured:
             return "no --store prefix applies, so the environment decides"
-        *named, (_, options) = self._settings._asdict().items()
-        words = [name if value is True else f"{name}={value}" for name, value in named if value]
+        *fields, (_, options) = self._settings._asdict().items()
+        words = [name if value is True else f"{name}={value}" for name, value in fields if value]
         return f"{self._configured}: {', '.join([*words, *[f'option {name}' for name in options]]) or 'none'}"
 
     def _credentials(self) -> str:
-        if self._scheme in access.BUILT_IN and self._scheme not in configured()["schemes"]:  # a job tries for a minute
-            impatient = self._settings._replace(options={"max_retries": 1, **self._settings.options})
-            configure_store(self._prefix, **impatient._asdict())
+        """Returns where the store's credentials come from. Also limits retries, so that later checks fail fast."""
+        # By default, requests are retried for a minute.
+        if self._scheme in access.BUILT_IN and self._scheme not in configured()["schemes"]:
+            fail_fast = self._settings._replace(options={"max_retries": 1, **self._settings.options})
+            configure_store(self._prefix, **fail_fast._asdict())
         access.refresh()
         source = access.store_of(self.url).credentials or "as the store's library finds them"
         return source if source.startswith(("none", "as ")) else f"from {source}"
 
     def _address(self) -> str:
+        """Returns the store's type, endpoint and region."""
         store = access.store_of(self.url)
         region = getattr(store, "region", None)
         return f"{type(store).__name__} at {self._endpoint()}" + (f", region {region}" if region else "")
@@ -80,10 +84,12 @@ class StoreChecks:
         return str(getattr(access.store_of(self.url), "endpoint", split_url(self.url)[0]) or "its public endpoint")
 
     def _list(self) -> str | tuple[str, list[str]]:
+        """Checks that the URL can be listed or names an object, and remembers the objects for the read check."""
         can_list = access.store_of(self.url).can_list
         with self._explained():
             if not can_list or not self._place.endswith("/"):
-                with contextlib.suppress(InputError) if can_list else contextlib.nullcontext():  # a listing says more
+                # The listing below gives a better error.
+                with contextlib.suppress(InputError) if can_list else contextlib.nullcontext():
                     self._found = list(filter(None, [access.head(self._place)]))
             if self._found:
                 self._folder = self._place.rpartition("/")[0] + "/"
@@ -96,7 +102,7 @@ class StoreChecks:
             except InputError as error:
                 if not self._found or not access.is_denied(error):
                     raise
-                return "denied", ["jobs can read only objects that they name: for patterns, ask for the right to list"]
+                return "denied", ["jobs can read only objects that they name: for patterns, ask for permission to list"]
         self._found += listed
         count = (
             f"{len(listed)}{' or more' if len(listed) == LISTED_MAX else ''} object{'s' if len(listed) != 1 else ''}"
@@ -104,6 +110,7 @@ class StoreChecks:
         return f"{count} under {self._folder}"
 
     def _read(self) -> str:
+        """Checks ranged reads, by reading one byte of an object that the list check found."""
         if (one := next((one for one in self._found if one.size > 1), None)) is None:
             return "not tried: there is nothing to read"
         with self._explained():
@@ -111,6 +118,7 @@ class StoreChecks:
         return f"byte 1 of {one.url}"
 
     def _create(self) -> str | tuple[str, list[str]]:
+        """Checks that the store enforces create-only writes, by writing a probe object twice and then deleting it."""
         try:
             access.check_writable(self.url)
         except UsageError:
@@ -122,11 +130,13 @@ class StoreChecks:
             with self._explained():
                 try:
                     if not access.put_new(probe, b"first"):
-                        raise MrcoreError(f"the store says that a new key exists: {probe}: write to another store")
+                        raise MrcoreError(
+                            f"the store reports that a new random key already exists: {probe}: write to another store"
+                        )
                 except MrcoreError as error:
                     if not (is_denied := access.is_denied(error)):
                         raise
-                    return "access is read-only", [f"jobs cannot write to {self._folder}: for that, ask for the right"]
+                    return "access is read-only", [f"jobs cannot write to {self._folder}: ask for write permission"]
                 if not access.sends_conditions(probe):
                     return "the store takes objects, and with only_writer no condition is sent", warnings
                 if not access.put_new(probe, b"second"):
@@ -136,15 +146,16 @@ class StoreChecks:
                 access.delete([] if is_denied else [probe])
                 self._can_clean_up = not is_denied
             except MrcoreError:
-                warnings.append(f"cannot delete {probe}: remove it, and ask for the right to delete, which jobs need")
+                warnings.append(f"cannot delete {probe}: remove it, and ask for permission to delete, which jobs need")
         if not self._settings.only_writer:
-            how = f"if no other job writes to the same place, add {self._store_argument},only_writer"
-            warnings.append(f"jobs refuse to write parts there, because two could mix them: {how}")
+            remedy = f"if no other job writes to the same place, add {self._store_argument},only_writer"
+            warnings.append(f"jobs refuse to write parts there, because two jobs could mix their parts: {remedy}")
         if self._settings.only_writer:
             return "the store ignores the condition, which only_writer accepts", warnings
         return "the store ignores the condition", warnings
 
     def _copy(self) -> str | tuple[str, list[str]]:
+        """Checks that the store can copy objects, which is how output parts get their final names."""
         if not self._can_clean_up or getattr(access.store_of(self.url), "archives", False):
             return "not tried: it needs an object that can be written, read and deleted"
         probe = StoredObject(f"{self._folder}{PROBE}{os.urandom(8).hex()}", 1, "")
@@ -159,17 +170,17 @@ class StoreChecks:
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:
-        """Adds to an error which setting to change. That replaces the advice to run this command."""
+        """Rewrites store errors to name the setting to change, instead of advising to run ``mrcore doctor``."""
         try:
             yield
         except MrcoreError as error:
             store = access.store_of(self.url)
             text = re.sub(_SEE_DOCTOR, "", str(error)).replace(access.store_argument(self.url), self._store_argument)
             if access.is_denied(error):
-                names = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
-                how = f"correct {names}" if names else "correct the credentials"
-                how = "remove anonymous and set credentials" if self._settings.anonymous else how
-                text += f": {how}, or ask for the right to do this"
+                variables = _KEYS.get(type(store).__name__) if "environment" in store.credentials else None
+                remedy = f"correct {variables}" if variables else "correct the credentials"
+                remedy = "remove anonymous and set credentials" if self._settings.anonymous else remedy
+                text += f": {remedy}, or ask for permission to do this"
             elif not self._found and error.__context__ is not None and hasattr(store, "endpoint"):
                 text += f"; requests go to {self._endpoint()}: name another with {self._store_argument},endpoint=URL"
             raise type(error)(text) from None

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 KNOWN = "inspect reads run files, journals, output directories and their _manifest.json"
 MANIFEST = b"_manifest.json"
-MANIFEST_BYTES_MAX = 64 << 20  # with the most parts possible, a manifest takes about a hundredth of this
+MANIFEST_BYTES_MAX = 64 << 20  # about 100 times the size of a manifest with the maximum number of parts
 READ_BYTES = 1 << 20
 LINES_A_WRITE = 1000
 
@@ -41,7 +41,7 @@ the file is corrupt.
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore inspect``."""
     parser = add_command(
         verbs,
         "inspect [options] PATH",
@@ -60,14 +60,14 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints what the file holds, and returns the exit status."""
+    """Describes and verifies a run file, a journal or an output directory, and returns the exit status."""
     if arguments.records is not None and arguments.records < -1:
         raise UsageError(f"records out of range: {arguments.records}: write 0 or more")
     check_open()
     path = named(arguments.file)
-    is_folder = object_at(path) is None if is_url(path) else os.path.isdir(path)
-    manifest = os.path.join(path, MANIFEST) if is_folder else path
-    if is_folder and not (object_at(manifest) or os.path.lexists(manifest)):
+    is_directory = object_at(path) is None if is_url(path) else os.path.isdir(path)
+    manifest = os.path.join(path, MANIFEST) if is_directory else path
+    if is_directory and not (object_at(manifest) or os.path.lexists(manifest)):
         raise InputError(f"not a finished output directory: {shown(path)}: {KNOWN}")
     if os.path.basename(manifest) == MANIFEST:
         _write_lines(output_lines(manifest))
@@ -84,20 +84,21 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
 
 def _write_lines(lines: Iterable[str]) -> None:
     """Prints lines in batches as they come. If an error occurs, the lines before it are printed first."""
-    waiting: list[str] = []
+    batch: list[str] = []
     try:
         for line in lines:
-            waiting.append(line)
-            if len(waiting) == LINES_A_WRITE:
-                write_out(*waiting)
-                waiting.clear()
+            batch.append(line)
+            if len(batch) == LINES_A_WRITE:
+                write_out(*batch)
+                batch.clear()
     except BaseException:
-        write_out(*waiting)
+        write_out(*batch)
         raise
-    write_out(*waiting)
+    write_out(*batch)
 
 
 def _magic(path: bytes) -> bytes:
+    """Returns the first six bytes of a file, or empty bytes if it is not a regular file."""
     from mrcore.storage.inputs.mapped import sample
 
     if os.path.exists(path) and not os.path.isfile(path):  # reading a pipe could block
@@ -109,13 +110,13 @@ def _magic(path: bytes) -> bytes:
 
 
 def run_lines(path: bytes, *, blocks: bool, records: int | None) -> Iterator[str]:
-    """Yields the lines about a run file.
+    """Verifies a run file, and yields lines that describe it and each of its segments.
 
     Args:
         records: number of records to show from each segment; -1: all.
 
     Raises:
-        CorruptionError: names the file and the byte. The lines about everything before it were yielded.
+        CorruptionError: the file is corrupt at the reported byte. Everything before it has been described.
         InputError: the file cannot be read.
     """
     from mrcore.storage.intermediate.runfile import RunReader
@@ -137,11 +138,11 @@ def run_lines(path: bytes, *, blocks: bool, records: int | None) -> Iterator[str
                     f"{segment.size:12d} {segment.block_max:14d}"
                 )
                 if blocks:
-                    for at, raw_size, stored_size in reader.block_sizes(segment):
-                        yield f"  block at byte {at}: {raw_size} bytes, {stored_size} stored"
-                most = None if records == -1 else min(records or 0, sys.maxsize)
-                some = itertools.islice(read_records(reader, segment), most)
-                yield from (f"  {shown(key)}\t{_show_value(value)}" for key, value in some)
+                    for offset, raw_size, stored_size in reader.block_sizes(segment):
+                        yield f"  block at byte {offset}: {raw_size} bytes, {stored_size} stored"
+                limit = None if records == -1 else min(records or 0, sys.maxsize)
+                shown_records = itertools.islice(read_records(reader, segment), limit)
+                yield from (f"  {shown(key)}\t{_show_value(value)}" for key, value in shown_records)
 
 
 class _Pickle:
@@ -155,6 +156,7 @@ class _Pickle:
 
 
 def _show_value(value: object) -> str:
+    """Formats a record's value: a posting list as ``document:count,...``, bytes as hex, and others as text."""
     if isinstance(value, list):
         return ",".join(f"{document}:{count}" for document, count in value)
     if isinstance(value, bytes):
@@ -169,36 +171,41 @@ def check_segment(reader: RunReader, segment: Segment) -> None:
 
     if reader.kind in (*UNSORTED, "buckets"):
         if (records := sum(1 for _ in read_records(reader, segment))) != segment.records:
-            raise reader.corrupt(segment.offset, f"{records} records, and the footer says {segment.records}")
+            raise reader.corrupt(
+                segment.offset, f"the segment has {records} records, but the footer says {segment.records}"
+            )
         return
     name = f"corrupt run file: {shown(reader.path)}, byte {segment.offset}, in this segment"
-    kind = "values" if reader.kind == "states" else reader.kind  # only their job knows what the states are
+    # Only the job that wrote aggregate states can decode them.
+    kind = "values" if reader.kind == "states" else reader.kind
     merge = Merge([reader.blocks(segment)], "nothing", names=[name], kind=kind)
     for _ in merge:
         pass
     if merge.records_out != segment.records or merge.records_in != segment.records:
         raise reader.corrupt(
             segment.offset,
-            f"{merge.records_in} records of {merge.records_out} keys, and the footer says {segment.records}",
+            f"the segment has {merge.records_in} records of {merge.records_out} keys, but the footer says "
+            f"{segment.records}",
         )
 
 
 def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, object]]:
-    """Yields the records of a segment in order: key and sum, list of (document, count), tuple of values, or bytes.
+    """Yields the (key, value) records of a segment in order.
 
-    Pickles are not loaded, because their author may be malicious.
+    Depending on the kind of run, a value is a sum, a list of (document, count), a tuple of values, or bytes. Pickles
+    are not loaded, because the file may be malicious.
 
     Raises:
-        CorruptionError: names the file and the byte of the block.
+        CorruptionError: a block is corrupt. The message gives the file and the block's offset.
     """
     from mrcore.kernels.python.codec import decode_values
     from mrcore.kernels.shuffle.buckets import BucketReader
     from mrcore.kernels.shuffle.merge import decode
     from mrcore.kernels.text.postings import decode as decode_postings
 
-    places = reader.block_sizes(segment)
+    block_sizes = reader.block_sizes(segment)
     for block in reader.blocks(segment):
-        at = next(places)[0]
+        offset = next(block_sizes)[0]
         try:
             if reader.kind == "sum":
                 yield from decode(block)
@@ -208,7 +215,7 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
                 yield from (pair for chunk in _chunks(bytes(block)) for pair in _bytes_records(chunk))
             elif reader.kind == "buckets":
                 sorted_blocks = BucketReader([[block]], len(block), len(block), len(block))
-                yield from (pair for some in sorted_blocks for pair in _bytes_records(bytes(some)))
+                yield from (pair for sorted_block in sorted_blocks for pair in _bytes_records(bytes(sorted_block)))
             elif reader.kind == "posting":
                 yield from ((key, decode_postings(value)) for key, value in _bytes_records(bytes(block)))
             elif reader.kind == "states":
@@ -216,41 +223,45 @@ def read_records(reader: RunReader, segment: Segment) -> Iterator[tuple[bytes, o
             else:
                 yield from ((key, tuple(decode_values(value, _Pickle))) for key, value in _bytes_records(bytes(block)))
         except CorruptionError as error:
-            raise reader.corrupt(at, str(error)) from error
+            raise reader.corrupt(offset, str(error)) from error
 
 
 def _chunks(block: bytes) -> Iterator[bytes]:
-    """Yields the records of each chunk in a block of the distribution shuffle."""
-    at = 0
-    while at < len(block):
-        end = at + 8 + int.from_bytes(block[at + 4 : at + 8], "little")
-        if not at + 8 < end <= len(block):
-            raise CorruptionError("a chunk that does not parse")
-        yield block[at + 8 : end]
-        at = end
+    """Yields the payload of each chunk in a block of the distribution shuffle.
+
+    A chunk has an 8-byte header, whose last four bytes are the payload size in little-endian order.
+    """
+    offset = 0
+    while offset < len(block):
+        end = offset + 8 + int.from_bytes(block[offset + 4 : offset + 8], "little")
+        if not offset + 8 < end <= len(block):
+            raise CorruptionError("a chunk does not parse: it is empty or extends past the end of its block")
+        yield block[offset + 8 : end]
+        offset = end
 
 
 def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
-    at = 0
+    """Yields the (key, value) pairs of a block, in which each key and value is prefixed by its varint length."""
+    offset = 0
 
     def text() -> bytes:
-        nonlocal at
+        nonlocal offset
         size = 0
         shift = 0
         while True:
-            if at == len(block) or shift > 63:
-                raise CorruptionError("a record that does not parse")
-            size |= (block[at] & 0x7F) << shift
-            at = at + 1
+            if offset == len(block) or shift > 63:
+                raise CorruptionError("a record does not parse: its length prefix is truncated or too long")
+            size |= (block[offset] & 0x7F) << shift
+            offset = offset + 1
             shift = shift + 7
-            if block[at - 1] < 0x80:
+            if block[offset - 1] < 0x80:
                 break
-        if size > len(block) - at:
-            raise CorruptionError("a record that does not parse")
-        at += size
-        return block[at - size : at]
+        if size > len(block) - offset:
+            raise CorruptionError("a record does not parse: it extends past the end of its block")
+        offset += size
+        return block[offset - size : offset]
 
-    while at < len(block):
+    while offset < len(block):
         yield text(), text()
 
 
@@ -258,7 +269,7 @@ def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
 
 
 def output_lines(manifest: bytes) -> Iterator[str]:
-    """Yields the lines about an output directory.
+    """Verifies an output directory against its manifest, and yields a summary line and a line per part.
 
     Raises:
         CorruptionError: the manifest is not valid; or, after the lines about all parts, a part differs from the
@@ -266,26 +277,27 @@ def output_lines(manifest: bytes) -> Iterator[str]:
         InputError: the manifest cannot be read.
     """
     parts = _read_manifest(manifest)
-    folder = os.path.dirname(manifest)
-    finished = object_at(success := os.path.join(folder, b"_SUCCESS")) or os.path.exists(success)
+    directory = os.path.dirname(manifest)
+    finished = object_at(success := os.path.join(directory, b"_SUCCESS")) or os.path.exists(success)
     yield (
         f"output of {len(parts):,} parts: {sum(part['records'] for part in parts):,} records, "
         f"{sum(part['bytes'] for part in parts):,} bytes" + ("" if finished else ": unfinished, there is no _SUCCESS")
     )
-    bad = 0
+    corrupt_count = 0
     for part in parts:
-        wrong = _check_part(os.path.join(folder, os.fsencode(part["file"])), part)
-        bad += bool(wrong)
+        problem = _check_part(os.path.join(directory, os.fsencode(part["file"])), part)
+        corrupt_count += bool(problem)
         yield (
-            f"{'FAIL' if wrong else 'ok  '}  {shown(part['file'])}: {part['records']} records, {part['bytes']} bytes"
-            + (f": {wrong}" if wrong else "")
+            f"{'FAIL' if problem else 'ok  '}  {shown(part['file'])}: {part['records']} records, {part['bytes']} bytes"
+            + (f": {problem}" if problem else "")
         )
-    if bad:
-        where = shown(folder or b".")
-        raise CorruptionError(f"corrupt output: {where}: {bad} of {len(parts)} parts: run its job again")
+    if corrupt_count:
+        location = shown(directory or b".")
+        raise CorruptionError(f"corrupt output: {location}: {corrupt_count} of {len(parts)} parts: run its job again")
 
 
 def _read_manifest(path: bytes) -> list[dict[str, Any]]:
+    """Reads an output manifest and returns its part entries. Raises CorruptionError if it is invalid."""
     import json
 
     from mrcore.formats.discovery.inputs import OUTPUT_VERSION
@@ -304,12 +316,12 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
         if not isinstance(parts, list):
             raise ValueError("parts is not a list")
         for index, part in enumerate(parts):
-            if wrong := _wrong_with(part, version):
-                raise ValueError(f"part {index}: {wrong}")
+            if part_problem := _wrong_with(part, version):
+                raise ValueError(f"part {index}: {part_problem}")
     except (ValueError, KeyError, TypeError, RecursionError) as error:
-        what = f"no {error}" if isinstance(error, KeyError) else str(error)
-        how = "run its job again with --overwrite"
-        raise CorruptionError(f"corrupt manifest: {shown(path)}: {what}: {how}") from error
+        problem = f"no {error}" if isinstance(error, KeyError) else str(error)
+        remedy = "run its job again with --overwrite"
+        raise CorruptionError(f"corrupt manifest: {shown(path)}: {problem}: {remedy}") from error
     return parts
 
 
@@ -330,25 +342,25 @@ def _wrong_with(part: object, version: int) -> str:
         return "file is not a valid file name"
     if not isinstance(part.get("xxh3"), str):
         return "xxh3 is not a string"
-    numbers = ("records", "bytes")
-    wrong = [number for number in numbers if type(part.get(number)) is not int or not 0 <= part[number] < 1 << 63]
-    return f"{wrong[0]} is not a valid count" if wrong else ""
+    count_keys = ("records", "bytes")
+    invalid_keys = [key for key in count_keys if type(part.get(key)) is not int or not 0 <= part[key] < 1 << 63]
+    return f"{invalid_keys[0]} is not a valid count" if invalid_keys else ""
 
 
 def _check_part(path: bytes, part: dict[str, Any]) -> str:
-    """Returns what is wrong with a part file; an empty string if nothing is."""
+    """Compares a part file's size and checksum with its manifest entry. Returns the problem, or "" if none."""
     from xxhash import xxh3_64
 
     if (stored := object_at(path)) is None and not os.path.isfile(path):
         return "missing" if not os.path.lexists(path) else "not a file"
-    check = xxh3_64()
+    checksum = xxh3_64()
     size = 0
     for data in _pieces(path) if stored is None else pieces_of(stored):
-        check.update(data)
+        checksum.update(data)
         size += len(data)
     if size != part["bytes"]:
         return f"it has {size} bytes"
-    return "" if check.hexdigest() == part["xxh3"] else "checksum mismatch"
+    return "" if checksum.hexdigest() == part["xxh3"] else "checksum mismatch"
 
 
 def _pieces(path: bytes) -> Iterator[bytes]:

@@ -14,14 +14,14 @@ if TYPE_CHECKING:
 
 
 def journal_lines(path: bytes, records: int | None) -> Iterator[str]:
-    """Yields the lines about a journal. All of it is read and checked, and nothing is changed.
+    """Reads and verifies a whole journal without changing it, and yields lines that describe it.
 
     Args:
         path: the path of the journal.
-        records: number of records to show, from the first on; -1: all; None: only how many there are of each kind.
+        records: how many of the first records to show. -1 shows all, and None only the count of each kind.
 
     Raises:
-        CorruptionError: names the file and the byte.
+        CorruptionError: the journal is corrupt. The message gives the file and the byte offset.
         InputError: the file cannot be read.
     """
     from mrcore.storage.filesystem.files import reading
@@ -30,27 +30,28 @@ def journal_lines(path: bytes, records: int | None) -> Iterator[str]:
     from mrcore.storage.journals.journal_replay import Replay
 
     with open_input(path) as fd, reading(path):
-        found = Replay(RealFile(fd), path)
-    size = found.position.offset + found.dropped_bytes
-    snapshot = f"a snapshot of {len(found.snapshot):,} bytes" if found.snapshot is not None else "no snapshot"
+        replay = Replay(RealFile(fd), path)
+    size = replay.position.offset + replay.dropped_bytes
+    snapshot = f"a snapshot of {len(replay.snapshot):,} bytes" if replay.snapshot is not None else "no snapshot"
     yield (
-        f"journal, version {found.head.version}, generation {found.head.generation}: {size:,} bytes, {snapshot}, "
-        f"{len(found.records):,} records"
+        f"journal, version {replay.head.version}, generation {replay.head.generation}: {size:,} bytes, {snapshot}, "
+        f"{len(replay.records):,} records"
     )
-    if found.snapshot is not None:
-        yield from _snapshot_lines(found.snapshot)
-    decoded = [_decode(record) for record in found.records]
+    if replay.snapshot is not None:
+        yield from _snapshot_lines(replay.snapshot)
+    decoded = [_decode(record) for record in replay.records]
     kinds = Counter(type(record).__name__ if record is not None else "unknown" for record in decoded)
     yield from (f"{count:9,d} {kind}" for kind, count in sorted(kinds.items()))
-    first = found.first.sequence
+    first = replay.first.sequence
     for number, record in enumerate(decoded[: None if records == -1 else records or 0]):
-        yield f"  {first + number}\t{_shown_record(found.records[number], record)}"
-    if found.dropped_bytes:
-        tail = f"{found.dropped_bytes:,} bytes at byte {found.position.offset}"
+        yield f"  {first + number}\t{_shown_record(replay.records[number], record)}"
+    if replay.dropped_bytes:
+        tail = f"{replay.dropped_bytes:,} bytes at byte {replay.position.offset}"
         yield f"a torn tail of {tail}: it is discarded when the journal is opened"
 
 
 def _snapshot_lines(snapshot: bytes) -> Iterator[str]:
+    """Yields the outcome and the per-stage progress of each job in a scheduler snapshot."""
     import msgspec
 
     from mrcore.scheduler.ledger import decode_ledger
@@ -58,7 +59,7 @@ def _snapshot_lines(snapshot: bytes) -> Iterator[str]:
 
     try:
         ledger = decode_ledger(snapshot)
-    except (msgspec.MsgspecError, ValueError, OverflowError, MemoryError):  # the last two: forged numbers of tasks
+    except (msgspec.MsgspecError, ValueError, OverflowError, MemoryError):  # the last two arise from forged task counts
         yield "  not a scheduler snapshot"
         return
     yield f"  incarnation {ledger.life}, {len(ledger.jobs):,} jobs"
@@ -71,6 +72,7 @@ def _snapshot_lines(snapshot: bytes) -> Iterator[str]:
 
 
 def _decode(record: bytes) -> Record | None:
+    """Decodes a scheduler record, or returns None if the bytes are not a known record."""
     import msgspec
 
     from mrcore.scheduler.records import decode_record

@@ -1,4 +1,4 @@
-"""``mrcore simulate``: plays failure stories of a cluster, and reports which law of the scheduler a story breaks."""
+"""``mrcore simulate``: simulates cluster failures from a seed, and reports any violated scheduler invariant."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SEEDS_MAX = 1 << 32
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore simulate``."""
     parser = add_command(
         verbs,
         "simulate (--seed N | --seeds A:B) [options]",
@@ -26,9 +26,9 @@ def add_parser(verbs: Commands) -> None:
         "The real scheduler, journal and protocol run against slow, crashing and Byzantine workers, and faulty "
         "networks and disks. A seed always gives the same run. The exit status is 1 if an invariant is violated.",
     )
-    which = parser.add_mutually_exclusive_group(required=True)
-    which.add_argument("--seed", metavar="N", type=_seed, help="run one simulation")
-    which.add_argument("--seeds", metavar="A:B", type=_seeds, help="run seeds A to B - 1; stop at the first violation")
+    seeds = parser.add_mutually_exclusive_group(required=True)
+    seeds.add_argument("--seed", metavar="N", type=_seed, help="run one simulation")
+    seeds.add_argument("--seeds", metavar="A:B", type=_seeds, help="run seeds A to B - 1; stop at the first violation")
     parser.add_argument("--verbose", action="store_true", help="print the full trace (with --seed)")
     parser.add_argument("--coverage", action="store_true", help="print how often each kind of event happened")
     parser.set_defaults(run=run)
@@ -48,7 +48,7 @@ def _seeds(text: str) -> range:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Plays the stories. Returns 1 if one of them breaks a law."""
+    """Runs one simulation per seed. Returns 1 at the first violated invariant, and otherwise 0."""
     from mrcore.testing.checkers.law import BrokenLawError
     from mrcore.testing.checkers.laws import declared, try_seed
     from mrcore.testing.world.trace import Trace
@@ -60,7 +60,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("no seeds: write --seeds A:B with A below B")
     coverage = declared()
     started = time.monotonic()
-    told_ns = 0
+    simulated_ns = 0
     story = None
     for seed in seeds:
         trace = Trace(0, _tell) if arguments.verbose else Trace()
@@ -74,7 +74,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
             write_note(f"mrcore simulate --seed {seed} --verbose")
             return 1
         coverage.merge(story.coverage)
-        told_ns += story.ended_ns
+        simulated_ns += story.ended_ns
     if arguments.coverage:
         write_out(coverage.table().rstrip("\n"))
     if arguments.seed is not None and story is not None:
@@ -82,7 +82,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     else:
         seconds = time.monotonic() - started
         write_out(
-            f"{len(seeds)} runs, {told_ns / 3.6e12:.1f} simulated hours in {seconds:.1f} s: no invariant violated"
+            f"{len(seeds)} runs, {simulated_ns / 3.6e12:.1f} simulated hours in {seconds:.1f} s: no invariant violated"
         )
     return 0
 
@@ -92,7 +92,8 @@ def _tell(lines: str) -> None:
 
 
 def _ending(story: Story) -> str:
-    how = ", ".join(f"{job} {outcome}" for job, outcome in story.outcomes.items())
+    """Returns a one-line summary of a simulation: its duration, trace length, job outcomes and trace digest."""
+    outcomes = ", ".join(f"{job} {outcome}" for job, outcome in story.outcomes.items())
     lines = f"{len(story.trace):,} lines"
     digest = story.trace.digest()
-    return f"seed {story.seed}: {story.ended_ns / 1e9:.1f} s, {lines}, {how}; digest {digest}"
+    return f"seed {story.seed}: {story.ended_ns / 1e9:.1f} s, {lines}, {outcomes}; digest {digest}"
