@@ -148,7 +148,7 @@ def _fetch(place: ClusterPlace) -> str:
     seconds = time.monotonic() - start
     size = sum(map(len, outputs))
     if size != _OUTPUTS * _FETCHED_BYTES:
-        raise ValueError(f"wrong answer: {size} bytes")
+        raise ValueError(f"wrong answer: fetched {size} bytes, expected {_OUTPUTS * _FETCHED_BYTES}")
     return f"{size >> 20} MiB written and fetched in {1000 * seconds:.0f} ms"
 
 

@@ -111,11 +111,12 @@ class StoreChecks:
 
     def _read(self) -> str:
         """Checks ranged reads, by reading one byte of an object that the list check found."""
-        if (one := next((one for one in self._found if one.size > 1), None)) is None:
+        readable = next((candidate for candidate in self._found if candidate.size > 1), None)
+        if readable is None:
             return "not tried: there is nothing to read"
         with self._explained():
-            access.read_range(one, 1, 2)
-        return f"byte 1 of {one.url}"
+            access.read_range(readable, 1, 2)
+        return f"byte 1 of {readable.url}"
 
     def _create(self) -> str | tuple[str, list[str]]:
         """Checks that the store enforces create-only writes, by writing a probe object twice and then deleting it."""

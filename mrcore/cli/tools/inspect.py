@@ -244,7 +244,7 @@ def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
     """Yields the (key, value) pairs of a block, in which each key and value is prefixed by its varint length."""
     offset = 0
 
-    def text() -> bytes:
+    def read_field() -> bytes:
         nonlocal offset
         size = 0
         shift = 0
@@ -262,7 +262,7 @@ def _bytes_records(block: bytes) -> Iterator[tuple[bytes, bytes]]:
         return block[offset - size : offset]
 
     while offset < len(block):
-        yield text(), text()
+        yield read_field(), read_field()
 
 
 # ---- output directories ------------------------------------------------------------------
