@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 CONNECT_S = 3.0
 ANSWER_S = 4.0
 TRANSACTIONAL_ID = "mrcore-doctor"
-"""Begins like those of streams, so that the same ACL covers it."""
+"""It has the same prefix as the transactional IDs of streams, so that the same ACL covers it."""
 RETENTION_MIN_MS = 86_400_000
 COMPACTION_LAG_MIN_MS = 3_600_000
 _DEFAULT_PORT = 9092
@@ -37,22 +37,23 @@ class BrokerFinding(NamedTuple):
 
 
 def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
-    """Yields findings on the cluster, and on a topic if there is one. It ends where the rest would fail as well."""
+    """Yields findings on the cluster, and on a topic if given. Stops once the remaining checks would also fail."""
     addresses = brokers.address.split(",")
     failures = _unreachable(addresses)
-    for address, why in failures.items():
+    for address, failure in failures.items():
         level: Literal["warning", "error"] = "error" if len(failures) == len(addresses) else "warning"
-        yield BrokerFinding(level, "connection", f"{address}: {why}: check the address, and that the broker runs")
+        yield BrokerFinding(level, "connection", f"{address}: {failure}: check the address, and that the broker runs")
     if len(failures) == len(addresses):
         return
-    yield BrokerFinding("ok", "connection", ", ".join([one for one in addresses if one not in failures]))
+    yield BrokerFinding("ok", "connection", ", ".join([host for host in addresses if host not in failures]))
     try:
         admin = brokers.open("AdminClient", {}, {})
         admin.timeout_s = ANSWER_S
         with admin.errors("listing the brokers"):
             cluster = admin.raw.list_topics(topic or None, timeout=ANSWER_S)
     except MrcoreError as error:
-        # The client may have left the given address before it sent our request. Then its error names the broker.
+        # The client may have switched to an advertised address before sending the request. Then the error names that
+        # broker.
         if failures := _unreachable(re.findall(r"([^\s/]+:\d+)/\d+: ", str(error))):
             yield from _of_advertised(failures)
             return
@@ -61,29 +62,35 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
     advertised = [
-        f"[{one.host}]:{one.port}" if ":" in one.host else f"{one.host}:{one.port}" for one in cluster.brokers.values()
+        f"[{broker.host}]:{broker.port}" if ":" in broker.host else f"{broker.host}:{broker.port}"
+        for broker in cluster.brokers.values()
     ]
     if failures := _unreachable(advertised):
         yield from _of_advertised(failures)
         return
     yield BrokerFinding("ok", "advertised addresses", ", ".join(advertised))
     if topic:
-        found = list(_guarded("topic", "error", lambda: _check_topic(brokers, topic, cluster.topics[topic])))
-        yield from found
-        if found[0].level == "ok":
+        topic_findings = list(_guarded("topic", "error", lambda: _check_topic(brokers, topic, cluster.topics[topic])))
+        yield from topic_findings
+        if topic_findings[0].level == "ok":
             yield from _guarded("ACLs", "warning", lambda: _check_acls(admin, topic))
             yield from _guarded("retention", "warning", lambda: _check_retention(admin, topic))
     yield from _guarded("transactions", "warning", lambda: _check_transactions(brokers, admin, list(cluster.brokers)))
 
 
 def _of_advertised(failures: dict[str, str]) -> list[BrokerFinding]:
+    """Returns an error finding for each advertised broker address that is unreachable."""
     remedy = "clients go to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
-    return [BrokerFinding("error", "advertised addresses", f"{one}: {why}: {remedy}") for one, why in failures.items()]
+    return [
+        BrokerFinding("error", "advertised addresses", f"{address}: {failure}: {remedy}")
+        for address, failure in failures.items()
+    ]
 
 
 def _guarded(
     subject: str, level: Literal["warning", "error"], check: Callable[[], Iterable[BrokerFinding]]
 ) -> Iterator[BrokerFinding]:
+    """Yields the findings of a check. If it raises MrcoreError, yields that error as a finding at ``level``."""
     try:
         yield from check()
     except MrcoreError as error:
@@ -91,7 +98,10 @@ def _guarded(
 
 
 def _unreachable(addresses: Sequence[str]) -> dict[str, str]:
-    """Returns why no connection can be made, by address. All are tried at once, since a lookup has no time limit."""
+    """Returns the reason for each address that does not accept a TCP connection.
+
+    The addresses are tried in parallel threads, because a DNS lookup has no timeout.
+    """
     reasons = dict.fromkeys(addresses, f"no answer within {CONNECT_S:g} s")
 
     def connect(address: str) -> None:
@@ -102,18 +112,21 @@ def _unreachable(addresses: Sequence[str]) -> dict[str, str]:
         except (OSError, UnicodeError) as error:
             reasons[address] = reason(error) if isinstance(error, OSError) else "invalid host name"
 
-    threads = [threading.Thread(target=connect, args=(one,), name="mrcore-doctor", daemon=True) for one in reasons]
+    threads = [
+        threading.Thread(target=connect, args=(address,), name="mrcore-doctor", daemon=True) for address in reasons
+    ]
     for thread in threads:
         thread.start()
     until_s = time.monotonic() + CONNECT_S
     for thread in threads:
         thread.join(max(0.0, until_s - time.monotonic()))
-    return {address: why for address, why in reasons.items() if why}
+    return {address: failure for address, failure in reasons.items() if failure}
 
 
 def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[BrokerFinding]:
+    """Yields findings on a topic's size, and on partitions that are leaderless, under-replicated or empty."""
     partitions = list(metadata.partitions.values())
-    if leaderless := sorted([one.id for one in partitions if one.leader < 0]):
+    if leaderless := sorted([partition.id for partition in partitions if partition.leader < 0]):
         yield BrokerFinding("error", "topic", f"partitions {leaderless} of {topic} have no leader: start their brokers")
         return
     source = KafkaSource(brokers, [topic])
@@ -121,23 +134,23 @@ def _check_topic(brokers: Brokers, topic: str, metadata: Any) -> Iterator[Broker
         logs = source.partitions()
     finally:
         source.close()
-    replicas = min([len(one.replicas) for one in partitions], default=0)
+    replicas = min([len(partition.replicas) for partition in partitions], default=0)
     count = sum([log.end - log.first for log in logs])
     sizes = f"{_counted(len(logs), 'partition')}, {_counted(replicas, 'replica')}, up to {_counted(count, 'message')}"
     yield BrokerFinding("ok", "topic", f"{topic}: {sizes}")
-    if behind := sorted([one.id for one in partitions if len(one.isrs) < len(one.replicas)]):
-        yield BrokerFinding("warning", "partitions", f"{behind} have replicas that are out of sync: check the brokers")
+    if lagging := sorted([partition.id for partition in partitions if len(partition.isrs) < len(partition.replicas)]):
+        yield BrokerFinding("warning", "partitions", f"{lagging} have replicas that are out of sync: check the brokers")
     if count and (empty := [int(log.name.rpartition("/")[2]) for log in logs if log.end == log.first]):
         remedy = "set exclude_idle= in with_time(), or leave them out with --partitions"
         yield BrokerFinding("warning", "partitions", f"{empty} are empty, and hold back a stream's watermark: {remedy}")
 
 
 def _check_acls(admin: Client, topic: str) -> Iterator[BrokerFinding]:
-    """Yields what the user may not do. That is only a warning, since it may want only to read, or only to write."""
+    """Yields a warning for each missing topic ACL. It is not an error, since the user may only read or only write."""
     topics = admin.kafka.TopicCollection([topic])
     with admin.errors(f"looking for topic {topic}"):
-        answers = admin.raw.describe_topics(topics, include_authorized_operations=True, request_timeout=ANSWER_S)
-        allowed = [operation.name for operation in answers[topic].result().authorized_operations or ()]
+        futures = admin.raw.describe_topics(topics, include_authorized_operations=True, request_timeout=ANSWER_S)
+        allowed = [operation.name for operation in futures[topic].result().authorized_operations or ()]
     for operation, purpose in (("Read", "read it, or to write exactly once"), ("Write", "write to it")):
         if allowed and operation.upper() not in allowed:
             remedy = f"grant this user {operation} on the topic {topic} to {purpose}"
@@ -145,6 +158,7 @@ def _check_acls(admin: Client, topic: str) -> Iterator[BrokerFinding]:
 
 
 def _settings_of(admin: Client, kind: str, name: str) -> dict[str, str]:
+    """Returns the configuration of a topic or a broker, depending on ``kind``."""
     resource = admin.kafka.admin.ConfigResource(kind, name)
     with admin.errors(f"reading the settings of {kind} {name}"):
         (future,) = admin.raw.describe_configs([resource], request_timeout=ANSWER_S).values()
@@ -154,30 +168,31 @@ def _settings_of(admin: Client, kind: str, name: str) -> dict[str, str]:
 
 
 def _check_retention(admin: Client, topic: str) -> Iterator[BrokerFinding]:
+    """Yields a topic's retention policy, and warnings if it may delete messages that a stream still needs."""
     settings = _settings_of(admin, "topic", topic)
     policy = settings.get("cleanup.policy", "delete")
-    kept_ms = int(settings.get("retention.ms", -1)) if "delete" in policy else -1
-    kept_bytes = int(settings.get("retention.bytes", -1)) if "delete" in policy else -1
+    retention_ms = int(settings.get("retention.ms", -1)) if "delete" in policy else -1
+    retention_bytes = int(settings.get("retention.bytes", -1)) if "delete" in policy else -1
     lag_ms = int(settings.get("min.compaction.lag.ms", 0))
     yield BrokerFinding(
         "ok",
         "retention",
         f"cleanup.policy={policy}, "
-        + ("no time limit" if kept_ms < 0 else f"messages are kept for {_duration(kept_ms)}"),
+        + ("no time limit" if retention_ms < 0 else f"messages are kept for {_duration(retention_ms)}"),
     )
-    if 0 <= kept_ms < RETENTION_MIN_MS:
-        what = f"a stream that is down for {_duration(kept_ms)} loses messages, and cannot resume"
-        yield BrokerFinding("warning", "retention", f"{what}: raise retention.ms above the longest outage")
-    if kept_bytes >= 0:
-        what = f"a stream that falls {kept_bytes:,} bytes behind in a partition loses messages"
-        yield BrokerFinding("warning", "retention", f"{what}: raise retention.bytes, or watch the lag")
+    if 0 <= retention_ms < RETENTION_MIN_MS:
+        risk = f"a stream that is down for {_duration(retention_ms)} loses messages, and cannot resume"
+        yield BrokerFinding("warning", "retention", f"{risk}: raise retention.ms above the longest outage")
+    if retention_bytes >= 0:
+        risk = f"a stream that falls {retention_bytes:,} bytes behind in a partition loses messages"
+        yield BrokerFinding("warning", "retention", f"{risk}: raise retention.bytes, or watch the lag")
     if "compact" in policy and lag_ms < COMPACTION_LAG_MIN_MS:
-        what = f"compaction may remove messages after {_duration(lag_ms)}, which a stream reads again after a crash"
-        yield BrokerFinding("warning", "retention", f"{what}: raise min.compaction.lag.ms above the longest outage")
+        risk = f"compaction may remove messages after {_duration(lag_ms)}, which a stream reads again after a crash"
+        yield BrokerFinding("warning", "retention", f"{risk}: raise min.compaction.lag.ms above the longest outage")
 
 
 def _check_transactions(brokers: Brokers, admin: Client, broker_ids: Sequence[int]) -> Iterator[BrokerFinding]:
-    """A failure is only a warning, since readers and batch jobs need no transactions."""
+    """Yields whether transactions work. A failure is only a warning, since readers and batch jobs do not need them."""
     producer = brokers.open("Producer", {}, {"transactional.id": TRANSACTIONAL_ID})
     try:
         with producer.errors(f"starting transactions as {TRANSACTIONAL_ID}"):
@@ -193,16 +208,16 @@ def _check_transactions(brokers: Brokers, admin: Client, broker_ids: Sequence[in
 
 
 def _too_few_brokers(admin: Client, broker_ids: Sequence[int]) -> str:
-    """Returns the usual reason for which a small cluster has no transactions; empty if it does not apply."""
+    """Returns an explanation if the cluster has too few brokers for its transaction log, and otherwise ``""``."""
     name = "transaction.state.log.replication.factor"
     try:
-        needed = int(_settings_of(admin, "broker", str(broker_ids[0])).get(name, 0))
+        replication_factor = int(_settings_of(admin, "broker", str(broker_ids[0])).get(name, 0))
     except MrcoreError:
         return ""
-    if needed <= len(broker_ids):
+    if replication_factor <= len(broker_ids):
         return ""
-    what = f"{name} is {needed}, but the cluster has {_counted(len(broker_ids), 'broker')}"
-    return f"{what}: lower it, and transaction.state.log.min.isr"
+    problem = f"{name} is {replication_factor}, but the cluster has {_counted(len(broker_ids), 'broker')}"
+    return f"{problem}: lower it, and transaction.state.log.min.isr"
 
 
 def _counted(count: int, noun: str) -> str:
@@ -210,6 +225,7 @@ def _counted(count: int, noun: str) -> str:
 
 
 def _duration(milliseconds: int) -> str:
+    """Formats a duration in the largest unit that fits, such as ``1.5 h``."""
     units = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000))
-    unit, size = next((one for one in units if milliseconds >= one[1]), ("ms", 1))
+    unit, size = next((entry for entry in units if milliseconds >= entry[1]), ("ms", 1))
     return f"{round(milliseconds / size, 1):,g} {unit}"

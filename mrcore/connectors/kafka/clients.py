@@ -1,4 +1,4 @@
-"""What all clients of a Kafka cluster share: its address, their settings, and the meaning of their errors."""
+"""Code shared by all Kafka clients: broker addresses, settings, and the translation of errors."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
 CONFIG_VARIABLE = "MRCORE_KAFKA_CONFIG"
-"""Names a file of settings for all clients of this machine. Those of ``config=`` take precedence."""
+"""The environment variable that names a settings file for all clients. ``config=`` takes precedence over the file."""
 REGISTRY_PREFIXES = ("schema.registry.", "basic.auth.", "bearer.auth.")
-"""Of the settings in that file which are for a schema registry."""
+"""The prefixes of the settings in that file that belong to a schema registry."""
 REQUEST_S = 2.0
 """How long the first attempt of a request may take. Attempts are short, so that a stop is noticed."""
 REQUEST_MAX_S = 10.0
@@ -27,7 +27,7 @@ _TOPIC = r"(?!\.\.?$)[A-Za-z0-9._-]{1,249}"
 _SECRET = r"password|secret|passphrase|\.pem$|jaas|oauthbearer\.(config|extensions)|user\.info"
 _DEFAULTS = {
     "client.id": "mrcore",
-    "log_level": 0,  # failures become errors and notes of ours
+    "log_level": 0,  # mrcore reports failures itself
     "reconnect.backoff.max.ms": 1000,
     "socket.keepalive.enable": True,
     "socket.nagle.disable": True,
@@ -66,7 +66,7 @@ def confluent() -> Any:
 def checked_topic(topic: object) -> str:
     """Returns the name of a topic, or raises UsageError."""
     if not isinstance(topic, str) or not re.fullmatch(_TOPIC, topic):
-        raise UsageError(f"invalid name of a topic: {topic!r}: write up to 249 letters, digits, '.', '_' and '-'")
+        raise UsageError(f"invalid topic name: {topic!r}: write up to 249 letters, digits, '.', '_' and '-'")
     return topic
 
 
@@ -76,10 +76,10 @@ def is_secret_setting(name: str) -> bool:
 
 
 def read_settings(path: str | os.PathLike[str]) -> dict[str, str]:
-    """Returns the settings in a file with a ``name=value`` on each line, as librdkafka's tools take them.
+    """Returns the settings in a file of ``name=value`` lines, the format that librdkafka's tools use.
 
     Raises:
-        UsageError: it is unreadable, or has another line.
+        UsageError: the file is unreadable, or has a line in another form.
     """
     try:
         with open(path, encoding="utf-8", errors="replace") as file:
@@ -92,30 +92,30 @@ def read_settings(path: str | os.PathLike[str]) -> dict[str, str]:
             continue
         name, equals, value = line.partition("=")
         if not equals:  # the line is not shown, because it may be a password
-            raise UsageError(f"invalid setting of Kafka: {shown(os.fspath(path))}, line {number}: write name=value")
+            raise UsageError(f"invalid Kafka setting: {shown(os.fspath(path))}, line {number}: write name=value")
         settings[name.strip()] = value.strip()
     return settings
 
 
 class Brokers:
-    """A Kafka cluster, and the user's settings for its clients. It is picklable, and shows no setting.
+    """The address of a Kafka cluster, and the user's client settings. It is picklable; ``repr`` omits the settings.
 
     Args:
-        address: ``host:port``, or several of these in a list or with commas.
-        config: settings of librdkafka.
+        address: ``host:port``, or several addresses as a list or separated by commas.
+        config: librdkafka settings.
 
     Raises:
         UsageError: an argument is invalid.
     """
 
     def __init__(self, address: str | Sequence[str], config: Mapping[str, Any] | None = None) -> None:
-        given = [address] if isinstance(address, str) or not hasattr(address, "__iter__") else list(address)
-        hosts = [host.strip() for one in given for host in str(one).removeprefix("kafka://").split(",")]
+        addresses = [address] if isinstance(address, str) or not hasattr(address, "__iter__") else list(address)
+        hosts = [host.strip() for entry in addresses for host in str(entry).removeprefix("kafka://").split(",")]
         if any("@" in host for host in hosts):
             raise UsageError("the address of a broker takes no user or password: pass them as settings of the client")
         for host in hosts or [""]:
-            if not all(isinstance(one, str) for one in given) or not re.fullmatch(_ADDRESS, host, re.ASCII):
-                raise UsageError(f"invalid address of a broker: {host!r}: write HOST:PORT, such as 'localhost:9092'")
+            if not all(isinstance(entry, str) for entry in addresses) or not re.fullmatch(_ADDRESS, host, re.ASCII):
+                raise UsageError(f"invalid broker address: {host!r}: write HOST:PORT, such as 'localhost:9092'")
         if config is not None and not (hasattr(config, "items") and all(isinstance(name, str) for name in config)):
             raise UsageError("config= needs a dict of librdkafka's settings, such as {'security.protocol': 'SSL'}")
         self.address = ",".join(hosts)
@@ -136,26 +136,36 @@ class Brokers:
         Args:
             kind: ``Consumer``, ``Producer`` or ``AdminClient``.
             defaults: settings that the user may override.
-            fixed: those on which correctness depends.
+            fixed: settings on which correctness depends.
 
         Raises:
             UsageError: a setting is invalid, or conflicts with a fixed one.
         """
         self.check(fixed)
         # A file is shared with other programs, so its values for fixed settings are ignored.
-        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
-        own = {name: value for name, value in of_file.items() if not name.startswith(REGISTRY_PREFIXES)} | self.config
-        shows_log = {"log_level": 7} if "debug" in own else {}
-        settings = {**_DEFAULTS, **shows_log, **defaults, **own, **fixed, "bootstrap.servers": self.address}
+        file_settings = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+        user_settings = {
+            name: value for name, value in file_settings.items() if not name.startswith(REGISTRY_PREFIXES)
+        } | self.config
+        log_settings = {"log_level": 7} if "debug" in user_settings else {}
+        settings = {
+            **_DEFAULTS,
+            **log_settings,
+            **defaults,
+            **user_settings,
+            **fixed,
+            "bootstrap.servers": self.address,
+        }
         return Client(kind, settings)
 
 
 class Client:
-    """A client of confluent-kafka, and what it has said of its connections.
+    """Wraps a confluent-kafka client, and uses its last connection failure to explain errors.
 
     Attributes:
-        raw: the client itself.
-        timeout_s: for its next request. It grows while requests time out, since a distant cluster may need longer.
+        raw: the confluent-kafka client.
+        timeout_s: the timeout of the next request. It grows while requests time out, since a distant cluster may need
+            longer.
     """
 
     def __init__(self, kind: str, settings: dict[str, Any]) -> None:
@@ -164,24 +174,25 @@ class Client:
         self.timeout_s = REQUEST_S
         self._is_consumer = kind == "Consumer"
         self._secrets = [str(value) for name, value in settings.items() if is_secret_setting(name) and value]
-        # The callback must not refer to this object: a cycle would keep the client's threads until a collection.
+        # The callback must not refer to this object: a cycle would keep the client's threads alive until the next
+        # garbage collection.
         self._failures: list[Any] = []
         failures = self._failures
 
         def note_failure(error: Any) -> None:
-            if error.name() != "_ALL_BROKERS_DOWN":  # which follows the failure that says why
+            if error.name() != "_ALL_BROKERS_DOWN":  # it follows, and would hide, the failure that has the cause
                 failures[:] = [error]
 
-        make = getattr(self.kafka.admin if kind == "AdminClient" else self.kafka, kind)
+        client_class = getattr(self.kafka.admin if kind == "AdminClient" else self.kafka, kind)
         try:
-            self.raw = make(settings | {"error_cb": note_failure})
+            self.raw = client_class(settings | {"error_cb": note_failure})
         except (self.kafka.KafkaException, TypeError, ValueError) as error:
             text = error.args[0].str() if isinstance(error, self.kafka.KafkaException) else str(error)
-            raise UsageError(f"invalid settings of Kafka: {self._cleaned(text)}: see librdkafka's list") from None
+            raise UsageError(f"invalid Kafka settings: {self._cleaned(text)}: see librdkafka's list") from None
 
     @contextlib.contextmanager
     def errors(self, what: str) -> Iterator[None]:
-        """Turns the library's exceptions in a block into ours; see :meth:`error_of`."""
+        """Translates Kafka exceptions raised in the block into mrcore errors; see :meth:`error_of`."""
         try:
             yield
         except self.kafka.KafkaException as exception:
@@ -189,10 +200,10 @@ class Client:
         self._failures.clear()
 
     def error_of(self, error: Any, what: str) -> MrcoreError:
-        """Returns our error for a ``KafkaError``: :class:`mrcore.Unavailable` if a later attempt may succeed.
+        """Returns the mrcore error for a ``KafkaError``, which is :class:`mrcore.Unavailable` if a retry may succeed.
 
         Args:
-            what: has failed, such as ``reading topic clicks``.
+            what: the operation that failed, such as ``reading topic clicks``.
         """
         place = f"Kafka at {self.address}, {what}"
         text = self._cleaned(error.str())
@@ -200,7 +211,7 @@ class Client:
             return refusal
         if error.name() not in (*_TRANSIENT, "_AUTHENTICATION", "_SSL") and not error.retriable():
             return MrcoreError(f"{text}: {place}")
-        if not self._is_consumer:  # whose poll would take a message; its reader serves the callbacks
+        if not self._is_consumer:  # polling a consumer would consume a message; its reader serves the callbacks
             self.raw.poll(0)
         cause = self._failures[-1] if self._failures else error
         if refusal := self._missing_acl(cause, place):
@@ -215,13 +226,17 @@ class Client:
         return Unavailable(f"no answer: {place}: {text}: check the address, the broker, and security.protocol")
 
     def _missing_acl(self, error: Any, place: str) -> AuthenticationError | None:
-        """Returns the error for a missing ACL. librdkafka repeats some such requests, and names it only in the text."""
+        """Returns an AuthenticationError if a ``KafkaError`` indicates a missing ACL, and otherwise None.
+
+        The text is checked too, because librdkafka retries some of these requests and names the cause only there.
+        """
         for resource, grant in _GRANTS.items():
             if f"{resource} authorization failed" in f"{error.name()} {error.str()}".lower().replace("_", " "):
                 return AuthenticationError(f"not authorized: {place}: an ACL is missing: grant this user {grant}")
         return None
 
     def _cleaned(self, text: str) -> str:
+        """Returns an error text with secrets masked and librdkafka's connection timing removed."""
         for secret in self._secrets:
             text = text.replace(secret, "***")
         return re.sub(r" \(after \d+ms in state (\(s\)|[^)])*\)", "", text)

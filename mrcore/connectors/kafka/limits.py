@@ -1,7 +1,7 @@
 """Predicts which messages a topic refuses.
 
-A broker refuses a whole batch, and with it the transaction, without saying which message is at fault. So the sink
-applies the topic's settings itself. If it may not read them, it learns them from the messages that the broker refuses.
+A broker refuses a whole batch, and with it the transaction, without reporting which message is at fault. So the sink
+applies the topic's settings itself. If it may not read them, it infers them from the messages that the broker refuses.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.kafka.outgoing import Messages
 
 CLOCK_SKEW_MS = 30_000
-"""The broker's clock counts, so a timestamp this close to a limit is left to the broker."""
+"""The tolerance on timestamp limits. The broker's clock decides, so a timestamp this close to a limit is still sent."""
 TOO_LARGE = "MSG_SIZE_TOO_LARGE"
 INVALID_RECORD = "INVALID_RECORD"
 INVALID_TIMESTAMP = "INVALID_TIMESTAMP"
@@ -26,12 +26,12 @@ _UNLIMITED = (1 << 63) - 1
 
 @dataclasses.dataclass(slots=True)
 class TopicLimits:
-    """What a topic accepts.
+    """The limits that a topic imposes on messages.
 
     Attributes:
-        bytes_max: of a batch with one message; None if it is unknown.
-        before_ms, after_ms: how far a timestamp may be from the present.
-        earliest_ms, latest_ms: the range of timestamps. librdkafka would replace 0 with the present.
+        bytes_max: the maximum size of a batch with one message, or None if it is unknown.
+        before_ms, after_ms: how far a timestamp may be before or after the current time.
+        earliest_ms, latest_ms: the range of valid timestamps. librdkafka would replace 0 with the current time.
     """
 
     bytes_max: int | None = None
@@ -50,25 +50,25 @@ class TopicLimits:
         if settings.get("message.timestamp.type") == "CreateTime":
             before_ms, after_ms, both_ms = [
                 int(settings.get(f"message.timestamp.{side}.max.ms", _UNLIMITED))
-                for side in ("before", "after", "difference")  # Kafka 3.6 has replaced the last with the others
+                for side in ("before", "after", "difference")  # Kafka 3.6 replaced "difference" with the other two
             ]
             limits.before_ms = CLOCK_SKEW_MS + (both_ms if before_ms == _UNLIMITED else before_ms)
             limits.after_ms = CLOCK_SKEW_MS + (both_ms if after_ms == _UNLIMITED else after_ms)
         return limits
 
     def violations(self, messages: Messages, *, is_compressed: bool) -> Iterator[tuple[int, str]]:
-        """Yields the positions of the messages that the broker would refuse, each with the name of its error."""
+        """Yields the index of each message that the broker would refuse, with the name of the broker's error."""
         positions = range(len(messages.values))
         if self.bytes_max is not None and not is_compressed and messages.may_exceed(self.bytes_max):
-            yield from [(at, TOO_LARGE) for at in positions if messages.batch_size(at) > self.bytes_max]
+            yield from [(index, TOO_LARGE) for index in positions if messages.batch_size(index) > self.bytes_max]
         if self.needs_key and None in messages.keys:
-            yield from [(at, INVALID_RECORD) for at in positions if messages.keys[at] is None]
+            yield from [(index, INVALID_RECORD) for index in positions if messages.keys[index] is None]
         now_ms = time.time() * 1000
         earliest_ms = max(self.earliest_ms, now_ms - self.before_ms)
         latest_ms = min(self.latest_ms, now_ms + self.after_ms)
-        for at, timestamp in enumerate(messages.timestamps):
+        for index, timestamp in enumerate(messages.timestamps):
             if timestamp is not None and not earliest_ms <= timestamp <= latest_ms:
-                yield at, INVALID_TIMESTAMP
+                yield index, INVALID_TIMESTAMP
 
     def learn(self, message: Messages, error: str) -> None:
         """Narrows the limits, after the broker has refused a batch of one message."""
@@ -82,30 +82,31 @@ class TopicLimits:
             elif age_ms < -CLOCK_SKEW_MS:
                 self.latest_ms = timestamp - 1
 
-    def reason(self, messages: Messages, at: int, error: str) -> str:
-        """Returns the text for a refused message."""
+    def reason(self, messages: Messages, index: int, error: str) -> str:
+        """Returns the error text, with a remedy, for the refused message at the given index."""
         if error == TOO_LARGE:
             allowed = "" if self.bytes_max is None else f", and the topic allows {self.bytes_max:,}"
             return (
-                f"message too large: {error}: it has {messages.batch_size(at):,} bytes with Kafka's framing{allowed}: "
-                "raise the topic's max.message.bytes, and message.max.bytes or queue.buffering.max.kbytes in config="
+                f"message too large: {error}: it has {messages.batch_size(index):,} bytes with Kafka's "
+                f"framing{allowed}: raise the topic's max.message.bytes, and message.max.bytes or "
+                "queue.buffering.max.kbytes in config="
             )
         if error == INVALID_TIMESTAMP:
-            timestamp = f"{messages.timestamps[at]} ms" if messages.timestamps else "the time of sending"
+            timestamp = f"{messages.timestamps[index]} ms" if messages.timestamps else "the time of sending"
             return (
                 f"invalid timestamp: {error}: {timestamp}: it must be after 1970, and within the topic's "
                 "message.timestamp.before.max.ms and message.timestamp.after.max.ms"
             )
         remedy = "the topic is compacted, so give each message a key, with key="
-        return f"invalid message: {error}: {remedy if messages.keys[at] is None else 'see the log of the broker'}"
+        return f"invalid message: {error}: {remedy if messages.keys[index] is None else 'see the log of the broker'}"
 
 
 def suspect_of(messages: Messages, error: str) -> int:
-    """Returns the position of the message that is the likeliest cause of a broker's error."""
+    """Returns the index of the message that most likely caused the broker to refuse a batch."""
     positions = range(len(messages.values))
     if error == TOO_LARGE:
         return max(positions, key=messages.batch_size)
     if error == INVALID_TIMESTAMP and messages.timestamps:
         now_ms = time.time() * 1000
-        return max(positions, key=lambda at: abs((messages.timestamps[at] or now_ms) - now_ms))
+        return max(positions, key=lambda index: abs((messages.timestamps[index] or now_ms) - now_ms))
     return messages.keys.index(None) if None in messages.keys else 0

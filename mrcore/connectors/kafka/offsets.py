@@ -1,4 +1,4 @@
-"""Asks Kafka for the offsets of partitions, which are called ``TOPIC/NUMBER``."""
+"""Requests the offsets of Kafka partitions, which are named ``TOPIC/NUMBER``."""
 
 from __future__ import annotations
 
@@ -18,12 +18,15 @@ def split_name(name: str) -> tuple[str, int]:
 
 
 def request_offsets(
-    admin: Client, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED"
+    admin: Client, names: Sequence[str], offset_spec: Any, isolation: str = "READ_UNCOMMITTED"
 ) -> dict[str, Any]:
-    """Asks for an offset of each partition, and returns the futures. By default the latest is the high watermark."""
+    """Requests one offset of each partition, and returns the futures by partition name.
+
+    With the default isolation level, the latest offset is the high watermark.
+    """
     kafka = admin.kafka
-    wanted = {kafka.TopicPartition(*split_name(name)): which for name in names}
+    requests = {kafka.TopicPartition(*split_name(name)): offset_spec for name in names}
     futures = admin.raw.list_offsets(
-        wanted, isolation_level=kafka.IsolationLevel[isolation], request_timeout=admin.timeout_s
+        requests, isolation_level=kafka.IsolationLevel[isolation], request_timeout=admin.timeout_s
     )
     return {f"{partition.topic}/{partition.partition}": future for partition, future in futures.items()}

@@ -1,7 +1,8 @@
-"""Makes Kafka messages from rows. For keys and values without ``encode``, no bytecode runs per row.
+"""Builds Kafka messages from rows. For keys and values without ``encode``, no bytecode runs per row.
 
-With ``delete=``, ``headers=`` or ``timestamp=``, the staged rows have *attribute columns* that are no part of the
-value, of which ``DELETE`` is the first. The rows say which they have, because an upgrade may replay older rows.
+With ``delete=``, ``headers=`` or ``timestamp=``, the staged rows have *attribute columns* that are not part of the
+message value. ``DELETE`` is always the first of them. The attribute columns are detected from the rows themselves,
+because an upgrade may replay rows that were staged with other options.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ if TYPE_CHECKING:
 
 FORMATS = ("jsonl", "csv", "text")
 ENCODED_ROWS = 256
-"""Rows that a function encodes before they are sent."""
+"""The number of rows that a user's ``encode`` function processes before they are sent."""
 DELETE = "mrcore:delete"
 TIMESTAMP = "mrcore:timestamp"
 HEADERS = "mrcore:headers"
@@ -36,8 +37,8 @@ Payload = bytes | str | None
 Headers = list[tuple[str, Payload]]
 _RawFields = dict[str, msgspec.Raw]
 _BATCH_HEADER_BYTES = 61
-_FRAMING_BYTES_MAX = 100  # of a batch with one message that has no headers
-_ATTRIBUTES_START = f',"{DELETE}":'.encode()  # no string has it, because its quotes would be escaped
+_FRAMING_BYTES_MAX = 100  # the overhead of a batch with one message and no headers
+_ATTRIBUTES_START = f',"{DELETE}":'.encode()  # cannot occur in a JSON string, where quotes are escaped
 _CSV_FIELD = rb'(?:(?:"[^"]*")+|[^,]*)'
 _PAYLOAD_TYPES = (bytes, str, type(None))
 _DECODED_TYPES: dict[str, Any] = {"string": str | None, "binary": bytes | None}
@@ -51,10 +52,11 @@ class Messages(NamedTuple):
 
     Attributes:
         first: the index of the first row.
-        values: None is a tombstone.
-        headers, timestamps: empty if no message has any. Timestamps are milliseconds since 1970.
-        errors: by the index of the row, for rows that give no message.
-        bytes_bound: no key and value together are larger; 0: unknown.
+        values: the value of each message; None is a tombstone.
+        headers, timestamps: one entry per message, or empty if no message has any. Timestamps are milliseconds since
+            1970.
+        errors: the error of each row that could not be converted, by row index.
+        bytes_bound: an upper bound on the size of any message's key and value together, or 0 if unknown.
     """
 
     first: int
@@ -66,7 +68,7 @@ class Messages(NamedTuple):
     bytes_bound: int = 0
 
     def between(self, start: int, stop: int | None = None) -> Messages:
-        """Returns a slice of them."""
+        """Returns the messages from index ``start`` up to ``stop``."""
         part = slice(start, stop)
         indexes = range(self.first, self.first + len(self.values))[part]
         errors = {index: self.errors[index] for index in indexes if index in self.errors} if self.errors else {}
@@ -74,20 +76,20 @@ class Messages(NamedTuple):
         return Messages(self.first + start, *lists, errors, self.bytes_bound)
 
     def may_exceed(self, size: int) -> bool:
-        """Whether a :meth:`batch_size` may be above a size; much faster than computing them."""
+        """Whether the :meth:`batch_size` of any message may exceed ``size``. It is much faster than computing them."""
         if 0 < self.bytes_bound < size - _FRAMING_BYTES_MAX:
             return False
         lengths = [max(map(len, filter(None, payloads)), default=0) for payloads in (self.keys, self.values)]
         headers = max(map(len, map(msgspec.json.encode, self.headers)), default=0)
         return 4 * (sum(lengths) + headers) + _FRAMING_BYTES_MAX > size  # a character has up to four bytes
 
-    def batch_size(self, at: int) -> int:
-        """Returns the bytes of an uncompressed record batch with only one of the messages."""
-        headers = self.headers[at] if self.headers else []
-        sizes = map(_size, [self.keys[at], self.values[at], *itertools.chain.from_iterable(headers)])
+    def batch_size(self, index: int) -> int:
+        """Returns the size in bytes of an uncompressed record batch that holds only the message at the given index."""
+        headers = self.headers[index] if self.headers else []
+        sizes = map(_size, [self.keys[index], self.values[index], *itertools.chain.from_iterable(headers)])
         # The attributes and the deltas of time and offset have a byte each.
-        record = 3 + _varint_size(len(headers)) + sum([_varint_size(size) + size for size in sizes])
-        return _BATCH_HEADER_BYTES + _varint_size(record) + record
+        record_size = 3 + _varint_size(len(headers)) + sum([_varint_size(size) + size for size in sizes])
+        return _BATCH_HEADER_BYTES + _varint_size(record_size) + record_size
 
 
 class _Header(msgspec.Struct, forbid_unknown_fields=True):
@@ -105,9 +107,9 @@ class MessageForm(NamedTuple):
     """How a row becomes a message.
 
     Attributes:
-        format: one of :data:`FORMATS`; it does not count with ``encode``.
+        format: one of :data:`FORMATS`; ignored if ``encode`` is set.
         key: the columns of the key.
-        text_column: the value in the format ``text``; None: the elements are lines.
+        text_column: the column that holds the value for the format ``text``, or None if the elements are lines.
     """
 
     format: str
@@ -123,6 +125,7 @@ class MessageForm(NamedTuple):
         return self._of_csv(rows, types) if self.format == "csv" else self._of_elements(rows, types)
 
     def _of_json(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        """Yields batches of messages whose values are the rows' JSON without attribute columns, or one text column."""
         first = 0
         for piece in rows.json_lines():
             lines = split_lines(piece)
@@ -137,17 +140,18 @@ class MessageForm(NamedTuple):
                 values = _texts_of_column(piece, self.text_column, types)
             elif attributes and attributes[-1] == names[-1] and piece.count(_ATTRIBUTES_START) == len(lines):
                 values = [line.rpartition(_ATTRIBUTES_START)[0] + b"}" for line in lines]
-            elif attributes:  # the column "pane" follows them, or a nested object has a field of the same name
+            elif attributes:  # "pane" follows the attribute columns, or a nested object has a field of the same name
                 values = [_without_attributes(line, attributes) for line in lines]
             batch = _filled(batch, values) if attributes else batch._replace(values=values)
             yield batch._replace(bytes_bound=2 * len(piece))
 
     def _of_csv(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        """Yields batches of messages whose values are CSV rows. Keys and attributes come from the rows' JSON."""
         attributes = _attributes_among(list(types))
-        before = list(types).index(DELETE) if attributes else 1
-        more = b"(?:,%b)" % _CSV_FIELD
+        leading_columns = list(types).index(DELETE) if attributes else 1
+        next_field = b"(?:,%b)" % _CSV_FIELD
         around_attributes = re.compile(
-            rb"(?s)(%b%b{%d})%b{%d}(.*)" % (_CSV_FIELD, more, before - 1, more, len(attributes))
+            rb"(?s)(%b%b{%d})%b{%d}(.*)" % (_CSV_FIELD, next_field, leading_columns - 1, next_field, len(attributes))
         )
         lines = itertools.chain.from_iterable(map(split_lines, rows.json_lines()))
         first = 0
@@ -161,6 +165,7 @@ class MessageForm(NamedTuple):
                 yield batch._replace(values=list(values))
 
     def _of_elements(self, rows: EpochRows, types: Mapping[str, str]) -> Iterator[Messages]:
+        """Yields batches of messages whose values are the results of ``encode``, or the text elements themselves."""
         attributes = _attributes_among(list(types))
         elements = rows.dicts()
         pieces = rows.json_lines()
@@ -176,34 +181,39 @@ class MessageForm(NamedTuple):
                 yield batch
 
     def _encode(self, batch: Messages, elements: Iterator[Any], attributes: Sequence[str]) -> None:
-        """Fills in the values of a batch, but for its tombstones."""
+        """Encodes elements into the values of a batch, skipping tombstones. Failures are stored in ``batch.errors``."""
         values = batch.values
-        for at, element in enumerate(elements):
-            if values[at] is None:
+        for index, element in enumerate(elements):
+            if values[index] is None:
                 continue
             for name in attributes:
                 del element[name]
             try:
-                values[at] = value_of(self.encode, element)
-            except (Unavailable, MemoryError):  # which are no fault of the row
+                values[index] = value_of(self.encode, element)
+            except (Unavailable, MemoryError):  # not caused by the row
                 raise
             except Exception as error:
-                batch.errors[batch.first + at] = _error_of_row(error)
+                batch.errors[batch.first + index] = _error_of_row(error)
 
     def _envelopes(
         self, piece: bytes, first: int, count: int, types: Mapping[str, str], attributes: Sequence[str]
     ) -> Messages:
-        """Returns the messages of some JSON lines with empty values; those of tombstones are None."""
+        """Returns the messages for a block of JSON lines, with keys, headers and timestamps but without values.
+
+        Each value is ``b""`` as a placeholder, or None for a tombstone.
+        """
         errors: dict[int, MrcoreError] = {}
         try:
             keys = self._keys(piece, types) if self.key else [None] * count
         except msgspec.ValidationError:
             keys = [None] * count
-            for at, line in enumerate(split_lines(piece)):
+            for line_index, line in enumerate(split_lines(piece)):
                 try:
-                    (keys[at],) = self._keys(line, types)
+                    (keys[line_index],) = self._keys(line, types)
                 except msgspec.ValidationError as error:
-                    errors[first + at] = UsageError(f"key= needs dicts with {', '.join(map(repr, self.key))}: {error}")
+                    errors[first + line_index] = UsageError(
+                        f"key= needs dicts with {', '.join(map(repr, self.key))}: {error}"
+                    )
         values: list[Payload] = [b""] * count
         if attributes:
             values = [None if is_deleted else b"" for is_deleted in _column(piece, DELETE, bool)]
@@ -224,6 +234,7 @@ class MessageForm(NamedTuple):
         return Messages(first, values, keys, headers, timestamps, errors)
 
     def _keys(self, piece: bytes, types: Mapping[str, str]) -> list[Any]:
+        """Returns the message key of each JSON line: the text of a single key column, or a JSON object of several."""
         if len(self.key) == 1:
             return _texts_of_column(piece, self.key[0], types)
         return split_lines(msgspec.json.Encoder().encode_lines(_decoder(self.key, msgspec.Raw).decode_lines(piece)))
@@ -238,15 +249,15 @@ def value_of(encode: Callable[[Any], Payload] | None, element: Any) -> bytes | N
 
 
 def _csv_rows(piece: bytes) -> list[bytes]:
-    """Returns the rows in some CSV, in which a line feed within quotes ends none."""
+    """Splits a block of CSV into rows. A line feed inside quotes does not end a row."""
     lines = split_lines(piece)
     if b'"' not in piece:
         return lines
     quotes = itertools.accumulate(map(bytes.count, lines, itertools.repeat(b'"')))
-    is_open = list(map(operator.and_, quotes, itertools.repeat(1)))
-    if not any(is_open):
+    ends_in_quotes = list(map(operator.and_, quotes, itertools.repeat(1)))
+    if not any(ends_in_quotes):
         return lines
-    ends = [number for number, goes_on in enumerate(is_open, 1) if not goes_on]
+    ends = [number for number, continues in enumerate(ends_in_quotes, 1) if not continues]
     return [b"\n".join(lines[begin:end]) for begin, end in itertools.pairwise([0, *ends])]
 
 
@@ -258,25 +269,27 @@ def _without_attributes(line: bytes, attributes: Sequence[str]) -> bytes:
 
 
 def _filled(envelopes: Messages, values: Sequence[Payload]) -> Messages:
-    """Returns the messages with these values, but for the tombstones."""
+    """Returns the messages with their placeholder values replaced by ``values``. Tombstones stay None."""
     pairs = zip(envelopes.values, values, strict=True)
-    return envelopes._replace(values=[None if blank is None else value for blank, value in pairs])
+    return envelopes._replace(values=[None if placeholder is None else value for placeholder, value in pairs])
 
 
 def _attributes_among(names: list[str]) -> list[str]:
+    """Returns the names of the columns that carry message attributes: the deletion flag, headers and timestamp."""
     later = names[names.index(DELETE) :] if DELETE in names else []
     return [name for name in later if name.startswith("mrcore:")]
 
 
 @functools.lru_cache(maxsize=256)
 def _decoder(names: tuple[str, ...], kind: Any) -> msgspec.json.Decoder[Any]:
-    """Returns a decoder of structs with some columns of a row, as the fields ``f0``, ``f1`` and so on."""
+    """Returns a JSON decoder that extracts the named columns into the struct fields ``f0``, ``f1`` and so on."""
     renamed = {f"f{number}": name for number, name in enumerate(names)}
     struct = msgspec.defstruct("Fields", [(field, kind) for field in renamed], rename=renamed, gc=False)
     return msgspec.json.Decoder(struct)
 
 
 def _column(piece: bytes, name: str, kind: Any) -> list[Any]:
+    """Returns one column of a block of JSON lines, decoded as the type ``kind``."""
     return list(map(operator.attrgetter("f0"), _decoder((name,), kind).decode_lines(piece)))
 
 
@@ -298,7 +311,10 @@ def _decode_headers(text: Payload) -> Headers:
 
 
 def _error_of_row(error: Exception) -> MrcoreError:
-    """Returns our error for one of ``encode``. Raises it if the row is not at fault, as with a full disk."""
+    """Returns an exception from the user's ``encode`` function as an mrcore error.
+
+    Raises the error instead if the row did not cause it, as with a full disk.
+    """
     try:
         with UserErrors(lambda: "encode= of write_kafka()"):
             raise error
@@ -311,10 +327,11 @@ def _varint_size(number: int) -> int:
 
 
 def _no_payload(value: object, *, is_encoded: bool) -> UsageError:
-    found = f"{type(value).__name__}: {value!r:.80}"
+    """Returns the error for a message value that is not bytes, a str or None."""
+    actual = f"{type(value).__name__}: {value!r:.80}"
     if is_encoded:
-        return UsageError(f"encode= of write_kafka() has returned {found}: return bytes, a str or None")
-    return UsageError(f"write_kafka(format='text') needs lines, got {found}: map() it to text, or remove format=")
+        return UsageError(f"encode= of write_kafka() has returned {actual}: return bytes, a str or None")
+    return UsageError(f"write_kafka(format='text') needs lines, got {actual}: map() it to text, or remove format=")
 
 
 def _size(payload: Payload) -> int:

@@ -1,4 +1,4 @@
-"""Reads partitions of Kafka with one consumer, which is in no group: the stream says what it reads, and from where."""
+"""Reads Kafka partitions with one consumer that joins no group: the stream assigns its partitions and offsets."""
 
 from __future__ import annotations
 
@@ -25,25 +25,28 @@ if TYPE_CHECKING:
     from mrcore.connectors.kafka.source import KafkaSource
 
 CONSUME_MESSAGES = 500
-"""Fewer than the 700 new objects that start Python's garbage collector, which took a fifth of the time with 1,000."""
+"""The number of messages per ``consume`` call.
+
+It is below the 700 new objects that trigger Python's garbage collector, which took a fifth of the time with 1,000.
+"""
 READ_BYTES = 1 << 20
-"""About what one read returns at most. Each read costs the stream as much as some hundred messages do."""
+"""The approximate maximum size of one read. The overhead of a read equals the cost of a few hundred messages."""
 QUEUED_BYTES = 300
-"""What librdkafka holds for a prefetched message, beside its bytes."""
+"""librdkafka's memory overhead for each prefetched message."""
 OBJECT_BYTES = 48
 METADATA_BYTES = 150
 BATCH_BYTES = 400
-"""What Python holds for a value or an offset in a list, for the metadata of a message, and for a batch."""
+"""Python's memory overhead for a value or an offset in a list, for the metadata of a message, and for a batch."""
 ASK_S = 0.2
 FRESH_S = 1.0
-"""How often the ends of partitions are asked for, and for how long an answer holds."""
+"""How often the end offsets of partitions are requested, and how long a response stays valid."""
 ASK_PARTITION_S = 0.012
 ASK_MAX_S = 0.75
-"""A request takes 0.1 ms for each partition, so a reader of many asks less often the longer they are all silent."""
+"""A request takes 0.1 ms per partition, so with many partitions the interval grows while they are all idle."""
 SILENT_S = 1.0
-"""After so long without a message, a thread waits for the next one."""
+"""After this many seconds without a message, a background thread waits for the next message."""
 REPLACE_S = 3.0
-"""How long an admin client may fail before it is replaced. It may be asking a dead broker although others run."""
+"""How long an admin client may fail before it is replaced. It may be stuck on a dead broker while others are up."""
 
 CONSUMER_SETTINGS = {
     "enable.auto.commit": False,
@@ -52,8 +55,8 @@ CONSUMER_SETTINGS = {
     "isolation.level": "read_committed",
     "auto.offset.reset": "error",
 }
-"""Those that the user cannot change."""
-# The list of partitions says what has become of a topic. And no group is used.
+"""The consumer settings that the user cannot change."""
+# Consumer errors to ignore: listing the partitions detects a missing topic, and no consumer group is used.
 _IGNORED = (
     "UNKNOWN_TOPIC_OR_PART", "UNKNOWN_TOPIC_ID", "_UNKNOWN_TOPIC", "_UNKNOWN_PARTITION", "GROUP_AUTHORIZATION_FAILED",
 )  # fmt: skip
@@ -63,10 +66,10 @@ class _Partition:
     """An assigned partition.
 
     Attributes:
-        waiting: its messages that were consumed and not read, each batch with its bytes.
-        next_offset: behind these.
-        is_caught_up: the consumer has found nothing more behind them.
-        end, confirmed_s: its high watermark, and when that was asked for.
+        waiting: the batches of messages that were consumed but not yet read, each with its size in bytes.
+        next_offset: the offset after the buffered messages.
+        is_caught_up: whether the consumer has found no messages after them.
+        end, confirmed_s: the partition's high watermark, and the time at which it was requested.
         blocked_at: the reader's count of reads when this partition last found the buffers full.
     """
 
@@ -84,15 +87,16 @@ class _Partition:
 
 
 class KafkaReader(SourceReader):
-    """See :class:`mrcore.SourceReader`.
+    """The :class:`mrcore.SourceReader` for Kafka.
 
-    The consumer delivers the messages of all partitions in one queue, and the stream reads the partition that is most
-    behind in time. So messages wait in a buffer for each partition. Half of the memory is for these buffers, and half
-    for the consumer. A partition that is far ahead is not fetched until its buffer is empty. That discards what was
-    prefetched of it, so it is avoided as long as the stream reads from the full buffers.
+    The consumer delivers the messages of all partitions in one queue, but the stream reads the partition that lags most
+    in event time. So messages wait in a buffer for each partition. Half of the memory is for these buffers, and half
+    for the consumer. A partition that is far ahead is not fetched until its buffer is empty. That discards its
+    prefetched messages, so it is avoided as long as the stream reads from the full buffers.
 
-    The consumer says that a partition has ended only once, and then stays silent, just as it does in an outage. It also
-    says so in front of another producer's open transaction. So the end is confirmed by asking for the high watermark.
+    The consumer reports the end of a partition only once, and then delivers nothing, just as in an outage. It also
+    reports an end when it reaches another producer's open transaction. So the reader confirms the end by requesting the
+    high watermark.
     """
 
     def __init__(self, source: KafkaSource, memory: int) -> None:
@@ -101,9 +105,9 @@ class KafkaReader(SourceReader):
             "group.id": source.group or "mrcore",
             "check.crcs": True,
             "fetch.queue.backoff.ms": 10,
-            "fetch.wait.max.ms": 100,  # a partition that is assigned meanwhile waits for the fetch that is under way
+            "fetch.wait.max.ms": 100,  # a newly assigned partition has to wait for the fetch in progress
             "fetch.max.bytes": fetch_bytes,
-            "message.max.bytes": 1 << 20,  # it must not exceed the former, and limits no message that is read
+            "message.max.bytes": 1 << 20,  # must not exceed fetch.max.bytes; it does not limit consumed messages
             "queued.min.messages": max(1000, memory // 4 // QUEUED_BYTES),
             "queued.max.messages.kbytes": max(1024, memory // 8 >> 10),
         }
@@ -118,53 +122,57 @@ class KafkaReader(SourceReader):
         self._asked: dict[str, Any] = {}  # futures of high watermarks
         self._asked_s = -math.inf
         self._ask_s = ASK_S
-        self._failing_s = math.inf  # since when these requests have failed
-        self._consumed_s = time.monotonic()  # when the consumer last had something
+        self._failing_s = math.inf  # when these requests started failing
+        self._consumed_s = time.monotonic()  # when the consumer last delivered a message or an event
         self._poll: BlockingPoll | None = None
         self._has_changed = True
 
     def assign(self, partition: str, offset: int) -> None:
         if self._poll is not None:
             self._consume(ends_poll=True)
-        if (before := self._partitions.get(partition)) is not None:
-            self._stop_fetching(before)
-            self._size -= before.size
+        if (previous := self._partitions.get(partition)) is not None:
+            self._stop_fetching(previous)
+            self._size -= previous.size
         self._asked.pop(partition, None)
         self._partitions[partition] = _Partition(partition, offset)
         self._fetch(self._partitions[partition])
 
     def _fetch(self, partition: _Partition) -> None:
-        wanted = self._consumer.kafka.TopicPartition(partition.topic, partition.number, partition.next_offset)
+        """Assigns a partition to the consumer, which starts fetching at the partition's next offset."""
+        assignment = self._consumer.kafka.TopicPartition(partition.topic, partition.number, partition.next_offset)
         with self._consumer.errors(f"reading topic {partition.topic}"):
-            self._consumer.raw.incremental_assign([wanted])
+            self._consumer.raw.incremental_assign([assignment])
         partition.is_fetched = True
 
     def _stop_fetching(self, partition: _Partition) -> None:
-        """Unlike ``pause``, this leaves the offset at which fetching goes on to us."""
+        """Unassigns a partition from the consumer. Unlike ``pause``, this lets the reader choose where to resume."""
         if partition.is_fetched:
-            unwanted = self._consumer.kafka.TopicPartition(partition.topic, partition.number)
-            self._consumer.raw.incremental_unassign([unwanted])
+            assignment = self._consumer.kafka.TopicPartition(partition.topic, partition.number)
+            self._consumer.raw.incremental_unassign([assignment])
             partition.is_fetched = False
             partition.is_caught_up = False
 
     def read(self, partition: str) -> Messages | ReadStatus:
-        own = self._partitions[partition]
-        if not own.waiting and own.is_out_of_range:
+        state = self._partitions[partition]
+        if not state.waiting and state.is_out_of_range:
             return ReadStatus.OUT_OF_RANGE
-        if not own.waiting and not own.is_fetched:
-            self._fetch(own)
-        while own.is_fetched and own.size < READ_BYTES and self._has_room(own):
-            if not self._consume() or own.is_caught_up:
+        if not state.waiting and not state.is_fetched:
+            self._fetch(state)
+        while state.is_fetched and state.size < READ_BYTES and self._has_room(state):
+            if not self._consume() or state.is_caught_up:
                 break
-        if own.waiting:
-            return self._take(own)
+        if state.waiting:
+            return self._take(state)
         self._confirm_ends()
-        is_at_end = own.next_offset == own.end or (own.next_offset > own.end and own.is_caught_up)
+        is_at_end = state.next_offset == state.end or (state.next_offset > state.end and state.is_caught_up)
         is_fresh = self.confirmation_age(partition) <= FRESH_S + self._ask_s - ASK_S
         return ReadStatus.AT_END if is_at_end and is_fresh else ReadStatus.PENDING
 
     def has_changed(self) -> bool:
-        """Whether a message or an answer has come since the last call, or an answer is overdue."""
+        """Whether a message or an end offset has arrived since the last call, or an end offset request is overdue.
+
+        If the consumer has been idle, this also starts a background thread that waits for its next message.
+        """
         try:
             if not self._size:
                 self._consume()
@@ -181,7 +189,7 @@ class KafkaReader(SourceReader):
         return False
 
     def fileno(self) -> int:
-        """Returns a descriptor that is readable when a message has come, until the next call of a method; or -1."""
+        """Returns a descriptor that becomes readable when a message arrives, or -1. Any other call invalidates it."""
         return -1 if self._poll is None else self._poll.fd
 
     def confirmation_age(self, partition: str) -> float:
@@ -198,35 +206,36 @@ class KafkaReader(SourceReader):
 
     # ---- buffers
 
-    def _has_room(self, own: _Partition) -> bool:
-        """Whether to consume more for a partition. It may stop the fetching of others for that."""
+    def _has_room(self, partition: _Partition) -> bool:
+        """Whether to consume more messages for a partition. If the buffers are full, it may stop fetching others."""
         if self._size < self._room:
             return True
-        if own.waiting:
+        if partition.waiting:
             return False
-        is_stuck = own.blocked_at == self._reads  # as in a replay, nobody reads the others
-        own.blocked_at = self._reads
+        is_stuck = partition.blocked_at == self._reads  # the other partitions are not being read, as in a replay
+        partition.blocked_at = self._reads
         share = self._room // len(self._partitions)
         for other in self._partitions.values():
             if other.size >= (share if is_stuck else max(1.5 * share, self._ahead_bytes)):
                 self._stop_fetching(other)
-        fetched = sum([other.size for other in self._partitions.values() if other.is_fetched])
-        return is_stuck or fetched < self._room // 2
+        active_bytes = sum([other.size for other in self._partitions.values() if other.is_fetched])
+        return is_stuck or active_bytes < self._room // 2
 
-    def _take(self, own: _Partition) -> Messages:
+    def _take(self, partition: _Partition) -> Messages:
+        """Removes up to about ``READ_BYTES`` of messages from a partition's buffer, and returns them as one batch."""
         batches = []
         size = 0
-        while own.waiting and size < READ_BYTES:
-            messages, batch_size = own.waiting.popleft()
+        while partition.waiting and size < READ_BYTES:
+            messages, batch_size = partition.waiting.popleft()
             batches.append(messages)
             size += batch_size
-        own.size -= size
+        partition.size -= size
         self._size -= size
         self._reads += 1
-        return _joined(batches)._replace(is_last=own.is_caught_up and not own.waiting)
+        return _joined(batches)._replace(is_last=partition.is_caught_up and not partition.waiting)
 
     def _consume(self, *, ends_poll: bool = False) -> bool:
-        """Moves what the consumer has into the buffers. Returns whether it may have more."""
+        """Moves available messages from the consumer into the partition buffers. Returns whether there may be more."""
         poll = self._poll
         if poll is not None and not poll.is_done and not ends_poll:
             return False
@@ -237,11 +246,13 @@ class KafkaReader(SourceReader):
             return False
         self._consumed_s = time.monotonic()
         self._has_changed = True
-        kind = type(consumed[0])
-        topic = kind.topic if len(self._source.topics) > 1 else None
+        message_class = type(consumed[0])
+        topic = message_class.topic if len(self._source.topics) > 1 else None
         start = 0
         while start < len(consumed):  # the messages of a partition come in long runs
-            values = values_of_run(consumed, start, kind.error, kind.value, kind.partition, topic)
+            values = values_of_run(
+                consumed, start, message_class.error, message_class.value, message_class.partition, topic
+            )
             if values:
                 self._add(consumed if len(values) == len(consumed) else consumed[start : start + len(values)], values)
             else:
@@ -251,7 +262,7 @@ class KafkaReader(SourceReader):
 
     def _add(self, messages: list[Any], values: list[bytes | None]) -> None:
         """Adds messages of one partition to its buffer."""
-        own = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
+        partition = self._partitions[f"{messages[0].topic()}/{messages[0].partition()}"]
         first = messages[0].offset()
         end = messages[-1].offset() + 1
         size = BATCH_BYTES + (METADATA_BYTES * len(values) if self._source.fetched else 0)
@@ -259,41 +270,46 @@ class KafkaReader(SourceReader):
         if len(offsets) != len(values):
             offsets = [message.offset() for message in messages]
             size += OBJECT_BYTES * len(values)
-        kept = joined(values)
-        if isinstance(kept, JoinedValues):
-            size += len(kept.text)
+        stored_values = joined(values)
+        if isinstance(stored_values, JoinedValues):
+            size += len(stored_values.text)
         else:
             size += sum(map(len, filter(None, values))) + OBJECT_BYTES * len(values)
         metadata = {name: _metadata_of(name, messages, offsets) for name in self._source.fetched}
         for name, column in metadata.items():
             if name == "key" or name.startswith(HEADER):
                 size += sum(map(len, filter(None, column))) + OBJECT_BYTES * len(values)
-        own.waiting.append((Messages(kept, offsets, end, metadata), size))
-        own.size += size
+        partition.waiting.append((Messages(stored_values, offsets, end, metadata), size))
+        partition.size += size
         self._size += size
-        own.next_offset = end
-        own.is_caught_up = False
+        partition.next_offset = end
+        partition.is_caught_up = False
 
     def _take_event(self, event: Any) -> None:
+        """Handles a consumer event: the end of a partition, an offset out of range, or an error."""
         error = event.error()
-        own = self._partitions.get(f"{event.topic()}/{event.partition()}")
-        if own is not None and error.name() == "_PARTITION_EOF":
-            own.is_caught_up = True
-            if event.offset() > own.next_offset:  # markers of transactions, and aborted messages, have offsets
-                own.next_offset = event.offset()
-                own.waiting.append((Messages([], [], own.next_offset), 0))
-        elif own is not None and error.name() in ("_AUTO_OFFSET_RESET", "OFFSET_OUT_OF_RANGE", "_LOG_TRUNCATION"):
-            own.is_out_of_range = True
+        partition = self._partitions.get(f"{event.topic()}/{event.partition()}")
+        if partition is not None and error.name() == "_PARTITION_EOF":
+            partition.is_caught_up = True
+            if event.offset() > partition.next_offset:  # transaction markers and aborted messages also use offsets
+                partition.next_offset = event.offset()
+                partition.waiting.append((Messages([], [], partition.next_offset), 0))
+        elif partition is not None and error.name() in ("_AUTO_OFFSET_RESET", "OFFSET_OUT_OF_RANGE", "_LOG_TRUNCATION"):
+            partition.is_out_of_range = True
         elif error.name() not in _IGNORED:
-            place = self._source.name if own is None else f"{own.topic}/{own.number} at offset {own.next_offset}"
+            place = (
+                self._source.name
+                if partition is None
+                else f"{partition.topic}/{partition.number} at offset {partition.next_offset}"
+            )
             failure = self._consumer.error_of(error, f"reading {place}")
-            if not isinstance(failure, Unavailable):  # else the consumer tries again
+            if not isinstance(failure, Unavailable):  # the consumer retries transient errors itself
                 raise failure
 
     # ---- the ends of partitions
 
     def _confirm_ends(self) -> None:
-        """Takes the answers to the last request for the high watermarks, and makes the next one."""
+        """Collects the responses to the last request for high watermarks, and sends the next request when it is due."""
         if self._asked:
             is_overdue = time.monotonic() - self._asked_s > 2 * self._admin.timeout_s
             if not is_overdue and not all(future.done() for future in self._asked.values()):
@@ -309,7 +325,7 @@ class KafkaReader(SourceReader):
                 self._failing_s = math.inf
             self._asked = {}
             self._has_changed = True
-            self._admin.raw.poll(0)  # else its reports of failed connections would pile up
+            self._admin.raw.poll(0)  # otherwise its reports of failed connections would pile up
             silence_s = self._asked_s - self._consumed_s
             self._ask_s = max(ASK_S, min(silence_s / 4, len(self._partitions) * ASK_PARTITION_S, ASK_MAX_S))
         if time.monotonic() - self._asked_s >= self._ask_s:
@@ -320,11 +336,12 @@ class KafkaReader(SourceReader):
 
 
 def _metadata_of(name: str, messages: list[Any], offsets: Sequence[int]) -> Sequence[Any]:
-    kind = type(messages[0])
+    """Returns the values of one metadata column, such as the key or the timestamp, for a partition's messages."""
+    message_class = type(messages[0])
     if name == "offset":
         return offsets
     if name == "key":
-        return list(map(kind.key, messages))
+        return list(map(message_class.key, messages))
     if name in ("partition", "topic"):
         return [getattr(messages[0], name)()] * len(messages)
     if name == ALL_HEADERS:
@@ -334,7 +351,7 @@ def _metadata_of(name: str, messages: list[Any], offsets: Sequence[int]) -> Sequ
         return [dict(_headers_of(message)).get(name) for message in messages]
     import numpy
 
-    stamps = numpy.array([stamp for _, stamp in map(kind.timestamp, messages)], "int64")
+    stamps = numpy.array([stamp for _, stamp in map(message_class.timestamp, messages)], "int64")
     has_time = (stamps >= 0) & (stamps < 253_402_300_800_000)  # the year 10000
     return list(numpy.where(has_time, stamps.astype("datetime64[ms]"), numpy.datetime64("NaT")).tolist())
 
@@ -344,22 +361,23 @@ def _headers_of(message: Any) -> Sequence[tuple[str, bytes | None]]:
 
 
 def _header_object(header: tuple[str, bytes | None]) -> dict[str, object]:
+    """Returns a message header as a JSON object, with ``base64`` instead of ``value`` if it is not UTF-8."""
     name, value = header
     try:
         return {"key": name, "value": None if value is None else value.decode()}
     except UnicodeDecodeError:
-        return {"key": name, "base64": value}  # as msgspec writes bytes
+        return {"key": name, "base64": value}  # msgspec encodes bytes as base64
 
 
 def _joined(batches: Sequence[Messages]) -> Messages:
-    """Returns consecutive batches as one."""
-    filled = [batch for batch in batches if batch.values]
+    """Concatenates consecutive batches of messages."""
+    non_empty = [batch for batch in batches if batch.values]
     next_offset = batches[-1].next_offset
-    if len(filled) <= 1:
-        return (filled or batches)[0]._replace(next_offset=next_offset)
-    values = concatenated([batch.values for batch in filled])
-    offsets: Sequence[int] = range(filled[0].offsets[0], filled[-1].offsets[-1] + 1)
+    if len(non_empty) <= 1:
+        return (non_empty or batches)[0]._replace(next_offset=next_offset)
+    values = concatenated([batch.values for batch in non_empty])
+    offsets: Sequence[int] = range(non_empty[0].offsets[0], non_empty[-1].offsets[-1] + 1)
     if len(offsets) != len(values):
-        offsets = concatenated([batch.offsets for batch in filled])
-    metadata = {name: concatenated([batch.metadata[name] for batch in filled]) for name in filled[0].metadata}
+        offsets = concatenated([batch.offsets for batch in non_empty])
+    metadata = {name: concatenated([batch.metadata[name] for batch in non_empty]) for name in non_empty[0].metadata}
     return Messages(values, offsets, next_offset, metadata)

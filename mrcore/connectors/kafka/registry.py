@@ -22,30 +22,30 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
 REQUEST_S = 5.0
-"""How long a registry may be silent. A stream's worker does nothing else meanwhile."""
+"""The socket timeout for registry requests. A stream's worker is blocked meanwhile."""
 RESPONSE_S = 30.0
 RESPONSE_BYTES = 8 << 20
-"""The most that a response may have, and also all references of a schema together."""
+"""The maximum size of a response, and also of all references of a schema together."""
 REFERENCES_MAX = 1000
 
 LOGIN = "basic.auth.user.info"
 TOKEN = "bearer.auth.token"
 SETTINGS = ("url", LOGIN, TOKEN, "ssl.ca.location", "ssl.certificate.location", "ssl.key.location", "ssl.key.password")
-"""They have the names that confluent-kafka gives them."""
+"""The supported settings, named as in confluent-kafka."""
 _FILE_PREFIX = "schema.registry."
 _NOT_FOUND = (40401, 40402, 40403)  # the API's codes for a subject, a version and a schema
 _EXAMPLE = "registry='https://HOST:8081'"
 
 
 class Reference(msgspec.Struct, frozen=True):
-    """A schema that defines a type which another one names."""
+    """A reference from one schema to another that defines a type it uses."""
 
     subject: str
     version: int
 
 
 class Registered(msgspec.Struct, rename="camel"):
-    """A schema as the registry has it."""
+    """A schema as returned by the registry."""
 
     schema: str
     schema_type: str | None = None
@@ -65,6 +65,7 @@ class _Address(NamedTuple):
 
 
 def _address_of(text: str) -> _Address:
+    """Parses comma-separated registry URLs, and separates the login from them. Raises UsageError if one is invalid."""
     urls = []
     login = ""
     for url in re.split(r",\s*(?=https?://)", text.strip()):
@@ -84,27 +85,31 @@ def _address_of(text: str) -> _Address:
 
 
 def _settings_of_file() -> dict[str, str]:
-    """Returns the registry's settings among Kafka's. Only those of the login may lack the prefix, as in Java."""
-    found = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
-    bare = {name: found[name] for name in (LOGIN, TOKEN) if name in found}
-    return bare | {name: found[_FILE_PREFIX + name] for name in SETTINGS if _FILE_PREFIX + name in found}
+    """Returns the registry's settings from the Kafka settings file.
+
+    As in Java, only the login settings may omit the prefix ``schema.registry.``.
+    """
+    settings = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+    unprefixed = {name: settings[name] for name in (LOGIN, TOKEN) if name in settings}
+    return unprefixed | {name: settings[_FILE_PREFIX + name] for name in SETTINGS if _FILE_PREFIX + name in settings}
 
 
 class Registry:
-    """A schema registry. It is picklable, and shows no password.
+    """A schema registry client. It is picklable, and never displays a password.
 
     Args:
-        given: its URL, or several with commas, or a dict of ``SETTINGS``. None: the URL in Kafka's settings file.
+        given: the registry's URL, several URLs separated by commas, or a dict of ``SETTINGS``. None uses the URL in the
+            Kafka settings file.
 
     Raises:
-        UsageError: it is invalid.
+        UsageError: the URL or a setting is invalid.
     """
 
     def __init__(self, given: str | Mapping[str, Any] | None) -> None:
         if not (given is None or isinstance(given, str) or hasattr(given, "items")):
             raise UsageError(f"registry= needs a URL or a dict of settings, got {type(given).__name__}")
-        stated = {"url": given} if isinstance(given, str) else given or {}
-        self._settings = {str(name): str(value) for name, value in stated.items() if value is not None}
+        settings = {"url": given} if isinstance(given, str) else given or {}
+        self._settings = {str(name): str(value) for name, value in settings.items() if value is not None}
         if unknown := next((name for name in self._settings if name not in SETTINGS), None):
             remedy = did_you_mean(unknown, SETTINGS, f"write one of {', '.join(SETTINGS)}")
             raise UsageError(f"unknown setting of a schema registry: {unknown!r}{remedy}")
@@ -127,12 +132,12 @@ class Registry:
         return vars(self) | {"_openers": {}, "_preferred": 0}
 
     def by_id(self, schema_id: int) -> Registered | None:
-        """Returns a schema, or None if the registry says that it has none with this ID.
+        """Returns the schema with an ID, or None if the registry reports that it does not exist.
 
         Raises:
-            Unavailable: it does not answer, or is overloaded.
-            AuthenticationError: it refuses the login, or TLS fails.
-            InputError: its answer is not that of a registry.
+            Unavailable: the registry does not respond, or is overloaded.
+            AuthenticationError: the registry refuses the login, or TLS fails.
+            InputError: the response does not come from a schema registry.
         """
         return self._get(f"/schemas/ids/{schema_id}")
 
@@ -141,27 +146,27 @@ class Registry:
         return self._get(f"/subjects/{urllib.parse.quote(subject, safe='')}/versions/latest")
 
     def referenced(self, schema: Registered) -> list[str]:
-        """Returns the schemas to which one refers, also indirectly. It raises as :meth:`by_id` does."""
+        """Returns the text of each schema that ``schema`` references, even indirectly. Raises like :meth:`by_id`."""
         texts: dict[Reference, str] = {}
-        wanted = list(schema.references or ())
-        while wanted:
-            reference = wanted.pop()
+        pending = list(schema.references or ())
+        while pending:
+            reference = pending.pop()
             if reference in texts:
                 continue
             subject = urllib.parse.quote(reference.subject, safe="")
-            found = self._get(f"/subjects/{subject}/versions/{reference.version}?deleted=true")
-            if found is None:
-                what = f"version {reference.version} of subject {shown(reference.subject)}"
-                raise InputError(f"a schema refers to {what}, which is missing: {self.name}: restore it")
-            texts[reference] = found.schema
-            wanted += found.references or ()
+            dependency = self._get(f"/subjects/{subject}/versions/{reference.version}?deleted=true")
+            if dependency is None:
+                description = f"version {reference.version} of subject {shown(reference.subject)}"
+                raise InputError(f"a schema refers to {description}, which is missing: {self.name}: restore it")
+            texts[reference] = dependency.schema
+            pending += dependency.references or ()
             if len(texts) > REFERENCES_MAX or sum(map(len, texts.values())) > RESPONSE_BYTES:
                 limits = f"{REFERENCES_MAX:,} references or {RESPONSE_BYTES >> 20} MiB"
                 raise InputError(f"a schema has more than {limits}: {self.name}: read it with decode=")
         return list(texts.values())
 
     def _get(self, path: str) -> Registered | None:
-        """Asks one URL. After an outage, the next call asks the next one."""
+        """Fetches a schema from the preferred URL. If that is unavailable, the next call uses the next URL."""
         url = self._urls[self._preferred]
         try:
             return _answer_of(url, path, *self._request(url, path))
@@ -170,6 +175,7 @@ class Registry:
             raise
 
     def _request(self, url: str, path: str) -> tuple[int, bytes]:
+        """Sends a GET request, and returns the status and the body. Translates network and TLS errors."""
         if url not in self._openers:
             self._openers[url] = _opener_of(self._settings_for(url))
         try:
@@ -178,23 +184,27 @@ class Registry:
         except (OSError, http.client.HTTPException) as error:
             cause = error if isinstance(error, ssl.SSLError) else getattr(error, "reason", error)
             if isinstance(cause, ssl.SSLError) and re.search("CERTIFICATE|UNKNOWN_CA|WRONG_VERSION", str(cause)):
-                what = getattr(cause, "verify_message", cause.reason)
+                detail = getattr(cause, "verify_message", cause.reason)
                 remedy = "check the URL's scheme, and the registry's settings ssl.*"
-                raise AuthenticationError(f"TLS has failed: schema registry {url}: {what}: {remedy}") from None
-            what = reason(cause) if isinstance(cause, OSError) else type(cause).__name__
-            raise Unavailable(f"no answer: schema registry {url}: {what}: check the URL and the registry") from None
+                raise AuthenticationError(f"TLS has failed: schema registry {url}: {detail}: {remedy}") from None
+            detail = reason(cause) if isinstance(cause, OSError) else type(cause).__name__
+            raise Unavailable(f"no answer: schema registry {url}: {detail}: check the URL and the registry") from None
 
     def _settings_for(self, url: str) -> dict[str, str]:
-        """The file's settings hold only for the file's URL, or whoever names a registry would be sent its login."""
-        of_file = _settings_of_file()
-        address = _address_of(of_file["url"]) if of_file.get("url") else _Address((), "")
+        """Returns the settings for a registry URL.
+
+        The settings file applies only to its own URLs. Otherwise any registry that a user names would receive the
+        file's login.
+        """
+        file_settings = _settings_of_file()
+        address = _address_of(file_settings["url"]) if file_settings.get("url") else _Address((), "")
         if url not in address.urls:
             return self._settings
         if address.login:
-            of_file.setdefault(LOGIN, address.login)
+            file_settings.setdefault(LOGIN, address.login)
         if LOGIN in self._settings:
-            of_file.pop(TOKEN, None)
-        return of_file | self._settings
+            file_settings.pop(TOKEN, None)
+        return file_settings | self._settings
 
 
 def _opener_of(settings: Mapping[str, str]) -> urllib.request.OpenerDirector:
@@ -205,8 +215,8 @@ def _opener_of(settings: Mapping[str, str]) -> urllib.request.OpenerDirector:
             # Without a password, OpenSSL would ask for one on the terminal.
             context.load_cert_chain(certificate, settings.get("ssl.key.location"), settings.get("ssl.key.password", ""))
     except OSError as error:
-        what = "cannot load the certificates for the schema registry"
-        raise UsageError(f"{what}: {reason(error)}: check its settings ssl.*, which name PEM files") from None
+        problem = "cannot load the certificates for the schema registry"
+        raise UsageError(f"{problem}: {reason(error)}: check its settings ssl.*, which name PEM files") from None
     opener = urllib.request.OpenerDirector()
     opener.add_handler(urllib.request.ProxyHandler())
     opener.add_handler(urllib.request.HTTPHandler())
@@ -223,13 +233,16 @@ def _opener_of(settings: Mapping[str, str]) -> urllib.request.OpenerDirector:
 
 
 def _body_of(response: http.client.HTTPResponse, url: str) -> bytes:
+    """Reads and returns a response body, enforcing the size and time limits."""
     body = bytearray()
-    give_up_s = time.monotonic() + RESPONSE_S
+    deadline_s = time.monotonic() + RESPONSE_S
     while piece := response.read1(1 << 16):
         body += piece
         if len(body) > RESPONSE_BYTES:
-            raise InputError(f"a response of over {RESPONSE_BYTES >> 20} MiB: schema registry {url}: check the URL")
-        if time.monotonic() > give_up_s:
+            raise InputError(
+                f"the response is larger than {RESPONSE_BYTES >> 20} MiB: schema registry {url}: check the URL"
+            )
+        if time.monotonic() > deadline_s:
             raise TimeoutError("timed out")
     if len(body) < int(length if (length := response.getheader("Content-Length", "")).isdecimal() else 0):
         raise http.client.IncompleteRead(b"")
@@ -237,23 +250,26 @@ def _body_of(response: http.client.HTTPResponse, url: str) -> bytes:
 
 
 def _answer_of(url: str, path: str, status: int, body: bytes) -> Registered | None:
-    """No error shows the body, in which a server may repeat the request's headers."""
+    """Returns the schema in a registry's response, or None if it does not exist. Raises for any other response.
+
+    Errors never include the body, because a server may echo the request's headers in it.
+    """
     place = f"schema registry {url}, GET {path}: status {status}"
     if status in (408, 429) or status >= 500:
         raise Unavailable(f"no answer: {place}: check the registry")
     if status == 401:
-        remedy = f"set {LOGIN} in registry=, or beside this {_FILE_PREFIX}url in the file of {CONFIG_VARIABLE}"
+        remedy = f"set {LOGIN} in registry=, or next to this {_FILE_PREFIX}url in the file of {CONFIG_VARIABLE}"
         raise AuthenticationError(f"login refused: {place}: {remedy}")
     if status == 403:
         raise AuthenticationError(f"not authorized: {place}: let this user read the schemas")
     if 300 <= status < 400:
-        raise InputError(f"a redirect, which is not followed: {place}: name the registry's own URL")
+        raise InputError(f"the server sent a redirect, which is not followed: {place}: name the registry's own URL")
     try:
         if status == 200:
             return msgspec.json.decode(body, type=Registered)
-        # Any server says 404 for a wrong URL. That must not make every message malformed.
+        # Any server returns 404 for a wrong URL. That must not make every message malformed.
         if status == 404 and msgspec.json.decode(body, type=_Failure).error_code in _NOT_FOUND:
             return None
     except (ValueError, msgspec.DecodeError, RecursionError):
         pass
-    raise InputError(f"not the answer of a schema registry: {place}: check the URL and its path")
+    raise InputError(f"the response is not from a schema registry: {place}: check the URL and its path")
