@@ -1,4 +1,4 @@
-"""The :class:`mrcore.StreamSink` behind :meth:`mrcore.Dataset.write_kafka`."""
+"""The :class:`mrcore.StreamSink` that implements :meth:`mrcore.Dataset.write_kafka`."""
 
 from __future__ import annotations
 
@@ -25,22 +25,22 @@ if TYPE_CHECKING:
     from mrcore.connectors.sinks import CursorKind, SinkFormat
 
 TRANSACTION_ROWS = 100_000
-"""A transaction ends with the batch that reaches so many rows. A whole epoch might outlast its timeout every time."""
+"""A transaction ends with the batch that reaches this many rows. A whole epoch might time out on every attempt."""
 TIMEOUT_SHARE = 0.25
-"""It also ends after this share of its timeout, because rows may be large or slow to encode."""
+"""A transaction also ends after this share of its timeout, because rows may be large or slow to encode."""
 SEARCH_BYTES = 2 << 20
-"""Of the messages that are held while the sink searches for those that the broker refuses."""
+"""How many bytes of messages the sink holds in memory while it searches for the messages that the broker refuses."""
 BATCH_BYTES_MIN = 16 << 10
-"""The batches for a topic with an unknown limit shrink down to the default of Java's producer."""
+"""The smallest batch size to try for a topic with an unknown limit. It is the default of Java's producer."""
 _NEW_LIMITS = "the limits of the topic have changed"
 
 
 @contextlib.contextmanager
 def _releasing_clients() -> Iterator[None]:
-    """Takes the local variables from the tracebacks of an outage.
+    """Clears the local variables in the tracebacks of an ``Unavailable`` error, so that Kafka clients are freed.
 
-    A client ends only with its last reference. One in a traceback would keep its threads and its queue until the next
-    garbage collection, for each attempt of a long outage.
+    A client shuts down only when its last reference is dropped. A reference in a traceback would keep its threads and
+    its queue alive until the next garbage collection, for each attempt of a long outage.
     """
     try:
         yield
@@ -72,7 +72,7 @@ class KafkaSink(StreamSink):
     def setup(self, context: SinkContext) -> None:
         self._context = context
         self._writer = TopicWriter(self._brokers, self._topic, context.should_give_up)
-        # These outlast an outage, so that it does not repeat a long epoch from its start.
+        # This progress survives an outage, so that a long epoch is not resent from its start.
         self._epoch = SinkCursor(0, "")
         self._done = 0  # how many of the epoch's rows are delivered or left out
         self._refused: set[int] = set()  # indexes in the epoch
@@ -92,7 +92,7 @@ class KafkaSink(StreamSink):
             self._done = 0
             self._refused = set()
         self._begin(previous, rows)
-        self._limits = dataclasses.replace(self._writer.limits)  # a copy, to which refusals of the broker add
+        self._limits = dataclasses.replace(self._writer.limits)  # a copy, which the broker's refusals narrow further
         self._has_fresh_limits = False
         for index in sorted(self._refused):
             if index >= rows.start:
@@ -120,7 +120,7 @@ class KafkaSink(StreamSink):
         self._writer.check_topic()
 
     def _deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> None:
-        """Delivers the first batches, and advances ``_done``."""
+        """Delivers the next batches, up to about ``TRANSACTION_ROWS`` rows, and advances ``_done``."""
         self._send_part(rows, batches, math.inf)
         self._writer.flush()
         self._writer.check_topic()
@@ -130,14 +130,18 @@ class KafkaSink(StreamSink):
         return _from_row(self._form.messages(rows), self._done - rows.start)
 
     def _try_deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> str:
-        """Returns the name of the error if the broker refuses a batch, and then replaces the producer."""
+        """Delivers the next batches, and returns ``""`` on success.
+
+        If the broker refuses a batch, it replaces the producer and returns the name of the error, or ``_NEW_LIMITS`` if
+        the topic's limits have changed.
+        """
         try:
             self._deliver(rows, batches)
             return ""
         except BatchRefused as refusal:
             error = str(refusal)
         limits = self._writer.limits
-        if error == TOO_LARGE and limits.bytes_max is None:  # small messages may have made too large a batch
+        if error == TOO_LARGE and limits.bytes_max is None:  # the batch may be too large although each message fits
             self._writer.batch_bytes = max(BATCH_BYTES_MIN, self._writer.batch_bytes // 2)
         self.close()
         self._reconnect()
@@ -172,7 +176,7 @@ class KafkaSink(StreamSink):
             self._deliver(rows, iter(batches))
 
     def _send_part(self, rows: EpochRows, batches: Iterator[Messages], duration_s: float) -> None:
-        """Sends batches until there are enough rows or the time is over. ``_sent`` is the index of the next row."""
+        """Sends batches until ``TRANSACTION_ROWS`` rows or the time limit. Sets ``_sent`` to the next row's index."""
         until_s = time.monotonic() + duration_s
         self._sent = self._done
         with rows.deferred_refusals():
@@ -181,28 +185,34 @@ class KafkaSink(StreamSink):
                 self._send_batch(rows, batch)
                 if self._sent - self._done >= TRANSACTION_ROWS or time.monotonic() >= until_s:
                     break
-        assert self._done < self._sent <= rows.start + len(rows) or not rows, "the rows differ from their count"
+        assert self._done < self._sent <= rows.start + len(rows) or not rows, (
+            "the number of messages does not match the epoch's row count"
+        )
 
     def _send_batch(self, rows: EpochRows, batch: Messages) -> None:
+        """Sends a batch, except for rows that could not be encoded or violate the topic's limits, which it refuses."""
         for index, error in batch.errors.items():
             self._refuse(rows, index, error)
-        for at, name in self._limits.violations(batch, is_compressed=self._writer.is_compressed):
-            self._refuse_for_limit(rows, batch, at, name)
+        for position, name in self._limits.violations(batch, is_compressed=self._writer.is_compressed):
+            self._refuse_for_limit(rows, batch, position, name)
         count = len(batch.values)
         first = rows.start + batch.first
-        gaps = [at for at in range(count) if first + at in self._refused] if self._refused else []
+        gaps = [position for position in range(count) if first + position in self._refused] if self._refused else []
         for gap, stop in itertools.pairwise([-1, *gaps, count]):
             run = batch.between(gap + 1, stop) if gaps else batch
-            for at in self._writer.send(run):
-                self._refuse_for_limit(rows, run, at, TOO_LARGE)
+            for position in self._writer.send(run):
+                self._refuse_for_limit(rows, run, position, TOO_LARGE)
 
-    def _refuse_for_limit(self, rows: EpochRows, batch: Messages, at: int, error: str) -> None:
-        """Refuses a message that the broker has not seen, unless the topic's settings have changed meanwhile."""
+    def _refuse_for_limit(self, rows: EpochRows, batch: Messages, position: int, error: str) -> None:
+        """Refuses a message that violates a known topic limit, without sending it.
+
+        Once per commit, it rereads the topic's limits first, and raises BatchRefused if they have changed.
+        """
         if not self._has_fresh_limits:
             self._has_fresh_limits = True
             if self._writer.read_limits() != self._writer.limits:
                 raise BatchRefused(_NEW_LIMITS)
-        self._refuse(rows, batch.first + at, self._writer.limits.reason(batch, at, error))
+        self._refuse(rows, batch.first + position, self._writer.limits.reason(batch, position, error))
 
     def _refuse(self, rows: EpochRows, index: int, reason: str | MrcoreError) -> None:
         rows.refuse(index, reason)
@@ -228,11 +238,12 @@ class TransactionalKafkaSink(KafkaSink):
 
     def _begin(self, previous: int, rows: EpochRows) -> None:
         stored = 0 if self._cursor is None else self._cursor.epoch
-        if previous != stored:  # nobody else can have moved the cursor without fencing this producer
+        if previous != stored:  # no other process can have moved the cursor without fencing this producer
             raise Unavailable(f"the cursor has epoch {stored}, not {previous}: {self._writer.place}")
         self._done = rows.start
 
     def _deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> None:
+        """Sends the next batches and the updated cursor in one transaction, and advances ``_done``."""
         assert self._transactions is not None
         with self._transactions.transaction():
             self._send_part(rows, batches, TIMEOUT_SHARE * self._transactions.timeout_s)
@@ -255,15 +266,16 @@ class TransactionalKafkaSink(KafkaSink):
 
 
 def _from_row(batches: Iterator[Messages], index: int) -> Iterator[Messages]:
+    """Yields the batches of messages without the rows before ``index``."""
     for batch in batches:
         if index < batch.first + len(batch.values):
             yield batch.between(index - batch.first) if index > batch.first else batch
 
 
 def _take(batches: Iterator[Messages], size: int) -> list[Messages]:
-    """Returns the next batches, until they have so many bytes."""
-    taken = []
+    """Returns the next batches, until their total size reaches ``size`` bytes."""
+    next_batches = []
     while size > 0 and (batch := next(batches, None)) is not None:
-        taken.append(batch)
+        next_batches.append(batch)
         size -= sum(map(batch.batch_size, range(len(batch.values))))
-    return taken
+    return next_batches

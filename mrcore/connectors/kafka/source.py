@@ -1,4 +1,4 @@
-"""Kafka topics as a :class:`mrcore.StreamSource`. Partitions are called ``TOPIC/NUMBER``, and have their topic's ID."""
+"""Kafka topics as a :class:`mrcore.StreamSource`. A partition is named ``TOPIC/NUMBER``; its log ID is the topic ID."""
 
 from __future__ import annotations
 
@@ -24,15 +24,17 @@ METADATA = {"key": "string", "timestamp": "timestamp", "partition": "int", "offs
 
 
 class KafkaSource(StreamSource):
-    """The arguments are those of :func:`mrcore.read_kafka`.
+    """The stream source for Kafka topics. See :func:`mrcore.read_kafka` for the arguments.
 
     Args:
         start: ``earliest``, ``latest``, ``high_watermark``, or milliseconds since 1970.
-        headers: their names by column.
+        headers: the header name for each header column.
 
     Attributes:
-        fetched: the metadata with which messages come; see :class:`mrcore.formats.message_rules.MessageRules`.
-        held_back: says where an open transaction has kept messages back between the last two listings; or empty.
+        fetched: the metadata columns to fetch with each message; see
+            :class:`mrcore.formats.message_rules.MessageRules`.
+        held_back: describes where an open transaction blocked a partition between the last two listings; empty if none
+            did.
     """
 
     reader_name = "read_kafka"
@@ -67,7 +69,7 @@ class KafkaSource(StreamSource):
         return vars(self) | {"_admin": None, "held_back": "", "_stable": {}}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        if "has_metadata" in state:  # a service's bundle of mrcore 0.11.0
+        if "has_metadata" in state:  # pickled by mrcore 0.11.0, in a bundle that a service has stored
             KafkaSource.__init__(self, state["brokers"], state["topics"])
             self.fetched = self.fetched if state.pop("has_metadata") else ()
         vars(self).update(state)
@@ -89,10 +91,13 @@ class KafkaSource(StreamSource):
         return admin
 
     @contextlib.contextmanager
-    def _errors(self, admin: Client, what: str) -> Iterator[None]:
-        """Also replaces a client that got no answer, since it would keep asking a dead broker although others run."""
+    def _errors(self, admin: Client, operation: str) -> Iterator[None]:
+        """Translates Kafka errors in the block, and discards the admin client if it got no response.
+
+        That client would keep contacting a dead broker although others are up.
+        """
         try:
-            with admin.errors(what):
+            with admin.errors(operation):
                 yield
         except Unavailable:
             self._timeout_s = admin.timeout_s
@@ -100,14 +105,14 @@ class KafkaSource(StreamSource):
             raise
 
     def _result(self, future: Any) -> Any:
-        """Waits for an answer. librdkafka may overlook its own timeout when it has lost all of its connections."""
+        """Returns a future's result, with a timeout: librdkafka may miss its own after losing all connections."""
         try:
             return future.result(2 * self._client().timeout_s)
         except TimeoutError:
             raise Unavailable(f"no answer: Kafka at {self.brokers.address}: check the broker") from None
 
-    def _offsets(self, names: Sequence[str], which: Any, isolation: str = "READ_UNCOMMITTED") -> dict[str, int]:
-        futures = request_offsets(self._client(), names, which, isolation)
+    def _offsets(self, names: Sequence[str], offset_spec: Any, isolation: str = "READ_UNCOMMITTED") -> dict[str, int]:
+        futures = request_offsets(self._client(), names, offset_spec, isolation)
         return {name: self._result(future).offset for name, future in futures.items()}
 
     def partitions(self) -> Sequence[SourcePartition]:
@@ -117,13 +122,14 @@ class KafkaSource(StreamSource):
         spec = admin.kafka.admin.OffsetSpec
         with self._errors(admin, f"listing the offsets of {self.name}"):
             try:
-                # In this order, a first offset is never behind the end, and no message after the time is passed over.
+                # In this order, a first offset never exceeds the end, and no message after the start time is skipped.
                 firsts = self._offsets(names, spec.earliest())
                 ends = self._offsets(names, spec.latest())
                 timed = self._offsets(names, spec.for_timestamp(self.start)) if isinstance(self.start, int) else {}
                 stable = self._stable_offsets(ends)
             except admin.kafka.KafkaException as error:
-                if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):  # the next call finds out
+                # The next call determines whether it exists.
+                if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):
                     raise Unavailable(f"{self.name} is being created or deleted: {admin.address}: try again") from None
                 raise
         starts = firsts if self.start == "earliest" else stable if self.start == "latest" else timed
@@ -135,12 +141,16 @@ class KafkaSource(StreamSource):
 
     def _stable_offsets(self, ends: Mapping[str, int]) -> dict[str, int]:
         """Returns the last stable offsets, given the high watermarks, and sets ``held_back``."""
-        before = self._stable
+        previous = self._stable
         self._stable = dict(ends)
-        if moved := [name for name, end in ends.items() if before.get(name) != end]:
-            self._stable |= self._offsets(moved, self._client().kafka.admin.OffsetSpec.latest(), "READ_COMMITTED")
-        held = next((name for name in moved if before.get(name) == self._stable[name] < ends[name]), "")
-        self.held_back = held and f"an open transaction of another producer holds {held} at offset {before[held]}"
+        if changed_names := [name for name, end in ends.items() if previous.get(name) != end]:
+            self._stable |= self._offsets(
+                changed_names, self._client().kafka.admin.OffsetSpec.latest(), "READ_COMMITTED"
+            )
+        blocked = next((name for name in changed_names if previous.get(name) == self._stable[name] < ends[name]), "")
+        self.held_back = (
+            blocked and f"an open transaction of another producer holds {blocked} at offset {previous[blocked]}"
+        )
         return self._stable
 
     def topic_ids_by_partition(self) -> dict[str, str]:
@@ -149,7 +159,7 @@ class KafkaSource(StreamSource):
         futures = admin.raw.describe_topics(
             admin.kafka.TopicCollection(list(self.topics)), request_timeout=admin.timeout_s
         )
-        found: dict[str, str] = {}
+        topic_ids: dict[str, str] = {}
         for topic in self.topics:
             with self._errors(admin, f"looking for topic {topic}"):
                 try:
@@ -167,8 +177,8 @@ class KafkaSource(StreamSource):
                     f"no partition {max(numbers)}: topic {topic} at {admin.address} has {count}: choose from 0 to "
                     f"{count - 1}"
                 )
-            found |= {f"{topic}/{number}": str(description.topic_id) for number in numbers}
-        return found
+            topic_ids |= {f"{topic}/{number}": str(description.topic_id) for number in numbers}
+        return topic_ids
 
     def stable_ends(self) -> Mapping[str, int]:
         admin = self._client()
@@ -180,7 +190,7 @@ class KafkaSource(StreamSource):
         return KafkaReader(self, memory)
 
     def checkpointed(self, offsets: Mapping[str, int]) -> None:
-        """Commits the offsets for lag monitors. The stream itself never reads them, so a refusal does not end it."""
+        """Commits the offsets for lag monitors. The stream never reads them, so a rejection only causes a warning."""
         if self.group is None or not offsets:
             return
         admin = self._client()
@@ -190,15 +200,17 @@ class KafkaSource(StreamSource):
         try:
             with self._errors(admin, f"committing the offsets of group {self.group}"):
                 futures = admin.raw.alter_consumer_group_offsets(request, request_timeout=admin.timeout_s)
-                done = self._result(futures[self.group])
-                if refused := next((one.error for one in done.topic_partitions if one.error), None):
-                    raise kafka.KafkaException(refused)
+                result = self._result(futures[self.group])
+                if partition_error := next(
+                    (partition.error for partition in result.topic_partitions if partition.error), None
+                ):
+                    raise kafka.KafkaException(partition_error)
         except Unavailable:
             raise
         except MrcoreError as error:
             if not self._has_told_refusal:
                 is_denied = isinstance(error, AuthenticationError)
-                cause = "" if is_denied else ". A group that other consumers use takes no offsets"
+                cause = "" if is_denied else ". Offsets cannot be committed to a group that other consumers use"
                 note(f"lag monitors will not see this stream: {error}{cause}")
             self._has_told_refusal = True
 

@@ -8,9 +8,9 @@ transaction and rejects all requests that are still on their way.
 
 Hazards, and their remedies:
 
-- librdkafka lacks KIP-890, and repeats requests silently. A late ``EndTxn`` would commit half of the next transaction,
+- librdkafka lacks KIP-890, and retries requests silently. A late ``EndTxn`` would commit half of the next transaction,
   and a late ``TxnOffsetCommit`` would set the cursor back. The sink counts both in the producer's statistics before the
-  next transaction, and replaces the producer after a surplus.
+  next transaction, and replaces the producer if either was sent more often than it committed.
 - A transaction that has timed out looks like fencing by a successor. The sink reopens only while it holds the stream's
   state, and reads the cursor again.
 - Committed offsets expire. The cursor is renewed hourly, and the state has a copy.
@@ -43,12 +43,12 @@ if TYPE_CHECKING:
 STATISTICS_MS = 100
 """Less than half of the default epoch, so that the next transaction seldom has to wait for statistics."""
 DISCARD_S = 1.0
-"""How often the statistics of an idle producer are taken from its queue, which has no limit."""
+"""How often to drain the statistics of an idle producer from its queue, which is unbounded."""
 ABORT_S = 2.0
 TIMEOUT_MS = 60_000
 """librdkafka's default of ``transaction.timeout.ms``."""
 ONCE_PER_TRANSACTION = ("EndTxn", "TxnOffsetCommit")
-"""The requests of which a late copy would commit the next transaction early, or set back its cursor."""
+"""The requests whose delayed duplicate would commit the next transaction early, or set back its cursor."""
 
 
 class _BrokerStatistics(msgspec.Struct):
@@ -56,7 +56,7 @@ class _BrokerStatistics(msgspec.Struct):
 
 
 class _Statistics(msgspec.Struct):
-    """``age`` is in microseconds since the client was made."""
+    """librdkafka's client statistics. ``age`` is in microseconds since the client was created."""
 
     age: int
     brokers: dict[str, _BrokerStatistics]
@@ -69,7 +69,7 @@ class Transactions:
         name: the ``transactional.id``, and the group of the cursor.
 
     Attributes:
-        timeout_s: after which the broker aborts a transaction.
+        timeout_s: the time after which the broker aborts a transaction.
     """
 
     def __init__(self, writer: TopicWriter, name: str) -> None:
@@ -78,7 +78,7 @@ class Transactions:
         self.timeout_s = TIMEOUT_MS / 1000
         self._group_metadata: Any = None
         self._statistics = collections.deque[str](maxlen=1)
-        self._made_s = 0.0  # not later than the producer was made
+        self._made_s = 0.0  # a lower bound on the producer's creation time
         self._commits = 0
         self._committed_s = 0.0
         self._is_closed = threading.Event()
@@ -88,7 +88,7 @@ class Transactions:
         """Opens the writer, fences all earlier producers of this name, and returns the cursor.
 
         Args:
-            check_held: raises if the producer that would be fenced is that of a standby which has taken over.
+            check_held: raises if a standby has taken over, whose producer must not be fenced.
         """
         writer = self._writer
         writer.open_topic()
@@ -115,7 +115,10 @@ class Transactions:
 
     @contextlib.contextmanager
     def transaction(self) -> Iterator[None]:
-        """Begins a transaction, which the block must :meth:`commit`, and aborts it if the block fails for good."""
+        """Begins a transaction, which the block must :meth:`commit`.
+
+        Aborts it if the block raises a permanent error.
+        """
         self._refuse_repeated_requests()
         with self._writer.errors():
             self._writer.producer.begin_transaction()
@@ -124,13 +127,13 @@ class Transactions:
         except Unavailable:
             raise  # the next producer aborts it
         except BaseException:
-            # Otherwise consumers would wait for its timeout, also for the messages of other producers.
+            # Otherwise consumers would be blocked until it times out, even for the messages of other producers.
             with contextlib.suppress(confluent().KafkaException):
                 self._writer.producer.abort_transaction(ABORT_S)
             raise
 
     def commit(self, cursor: SinkCursor) -> None:
-        """Commits the messages that the writer has got, and a cursor."""
+        """Atomically commits the messages sent in this transaction, together with the cursor."""
         writer = self._writer
         metadata = f"checksum={cursor.checksum}" + ("" if cursor.rows is None else f" rows={cursor.rows}")
         offset = confluent().TopicPartition(writer.topic, 0, cursor.epoch, metadata)
@@ -142,6 +145,7 @@ class Transactions:
         self._committed_s = time.monotonic()
 
     def _read_cursor(self) -> SinkCursor | None:
+        """Returns the cursor stored as the consumer group's offset for partition 0, or None if there is none."""
         writer = self._writer
         # With read_committed, the broker answers only when the offsets of finished transactions are visible.
         fixed = {"group.id": self._name, "isolation.level": "read_committed", "enable.auto.commit": False}
@@ -152,30 +156,30 @@ class Transactions:
         with contextlib.closing(consumer.raw), writer.errors():
             self._group_metadata = consumer.raw.consumer_group_metadata()
             try:
-                (found,) = consumer.raw.committed([partition], writer.answer_s)
+                (commit,) = consumer.raw.committed([partition], writer.answer_s)
             except confluent().KafkaException:
-                # Without an ACL for the group, the request times out, and only an event says why.
+                # Without an ACL for the group, the request times out, and only a consumer event has the cause.
                 for event in consumer.raw.consume(100, 0):
                     if event.error().name() == "GROUP_AUTHORIZATION_FAILED":
                         raise confluent().KafkaException(event.error()) from None
                 raise
-            if found.error is not None:
-                raise confluent().KafkaException(found.error)
-        if found.offset < 0:
+            if commit.error is not None:
+                raise confluent().KafkaException(commit.error)
+        if commit.offset < 0:
             return None
-        parts = re.fullmatch(r"checksum=(\w*)(?: rows=(\d+))?", found.metadata or "")
+        parts = re.fullmatch(r"checksum=(\w*)(?: rows=(\d+))?", commit.metadata or "")
         if parts is None:
             raise UsageError(
-                f"invalid cursor: {writer.place}: the group {self._name} has offset {found.offset} with the metadata "
-                f"{found.metadata!r}, but mrcore writes 'checksum=...': delete the group, and let no consumer use it"
+                f"invalid cursor: {writer.place}: the group {self._name} has offset {commit.offset} with the metadata "
+                f"{commit.metadata!r}, but mrcore writes 'checksum=...': delete the group, and let no consumer use it"
             )
-        return SinkCursor(found.offset, parts[1], None if parts[2] is None else int(parts[2]))
+        return SinkCursor(commit.offset, parts[1], None if parts[2] is None else int(parts[2]))
 
     def _refuse_repeated_requests(self) -> None:
-        """Raises Unavailable if a copy of a request of the last transaction may still reach the broker.
+        """Raises Unavailable if a duplicate request from the last transaction may still reach the broker.
 
-        librdkafka silently repeats a request whose connection has broken. It lacks KIP-890, so the broker cannot tell
-        to which transaction the first copy belongs. Only the statistics show that there are two.
+        librdkafka silently retries a request whose connection has broken. It lacks KIP-890, so the broker cannot
+        determine which transaction the first copy belongs to. Only the statistics show that there are two.
         """
         if not self._commits:
             return
@@ -199,6 +203,7 @@ class Transactions:
         raise Unavailable(f"the producer must be replaced: {self._writer.place}: it reports no statistics")
 
     def _discard_statistics(self) -> None:
+        """Polls the producer periodically until closed, so that statistics do not pile up in its queue."""
         while not self._is_closed.wait(DISCARD_S):
             with contextlib.suppress(confluent().KafkaException):  # the next transaction fails with the same error
                 self._writer.producer.poll(0)

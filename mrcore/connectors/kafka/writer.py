@@ -1,4 +1,4 @@
-"""Sends messages to one topic, and turns a producer's failures into errors that say whether to try again."""
+"""Sends messages to one topic, and classifies the producer's failures as retriable or permanent."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.connectors.kafka.outgoing import Messages, Payload
 
 QUEUE_BYTES = 16 << 20
-"""Bytes of messages that may wait for the broker, unless the topic takes larger messages."""
+"""The size of the producer's send queue, unless the topic allows larger messages."""
 BATCH_BYTES = 1_000_000
 """librdkafka's default limit for a batch and for a message, which fits a broker with the default settings."""
 MESSAGE_BYTES_RANGE = (1000, 1_000_000_000)
@@ -61,7 +61,7 @@ _NEEDS_NEW_PRODUCER = (
 
 
 class BatchRefused(MrcoreError):
-    """The broker has refused a batch for the content of some message. The text is the name of the broker's error."""
+    """The broker refused a batch because of the content of a message. The text is the name of the broker's error."""
 
 
 class TopicWriter:
@@ -72,11 +72,11 @@ class TopicWriter:
 
     Attributes:
         place: the cluster and the topic, for errors.
-        topic_id: which differs for a topic that was deleted and created again; empty until it was opened.
-        limits: of the topic, as far as this user may see them.
-        batch_bytes: no batch of the next producer is larger, unless it has a single message.
-        user_settings: of the producer.
-        answer_s: how long to wait for the answer to a request of the producer.
+        topic_id: the ID of the topic, which changes if it is deleted and recreated; empty until it is opened.
+        limits: the topic's limits, as far as this user may read them.
+        batch_bytes: the maximum batch size of the next producer. A batch with a single message may be larger.
+        user_settings: the user's settings for the producer.
+        answer_s: the timeout for a request of the producer.
     """
 
     def __init__(self, brokers: Brokers, topic: str, should_give_up: Callable[[], bool]) -> None:
@@ -111,7 +111,7 @@ class TopicWriter:
         """Reads the ID and the limits of the topic.
 
         Raises:
-            UsageError: as of :meth:`check_topic`.
+            UsageError: the topic does not exist, or was recreated.
         """
         self._admin = self.brokers.open("AdminClient", {}, {})
         self._admin.timeout_s = self._admin_timeout_s
@@ -119,20 +119,21 @@ class TopicWriter:
         self.limits = self.read_limits()
 
     def open_producer(self, transactional: Mapping[str, Any] | None = None) -> None:
-        """Makes the producer, after :meth:`open_topic`.
+        """Creates the producer. Call :meth:`open_topic` first.
 
         Args:
-            transactional: the settings of one with transactions, whose commit reports failed deliveries.
+            transactional: the settings for a transactional producer, whose commit reports failed deliveries.
         """
-        of_file = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
-        self.user_settings = of_file | self.brokers.config
+        file_settings = read_settings(path) if (path := os.environ.get(CONFIG_VARIABLE)) else {}
+        self.user_settings = file_settings | self.brokers.config
         bytes_max = min(self.limits.bytes_max or BATCH_BYTES, MESSAGE_BYTES_RANGE[1])
         defaults = {
             "partitioner": "murmur2_random",
             "enable.idempotence": True,
             "linger.ms": 100,  # a flush does not wait for it
             "message.max.bytes": max(bytes_max, MESSAGE_BYTES_RANGE[0]),
-            "batch.size": min(bytes_max, self.batch_bytes),  # the topic limits batches; librdkafka splits none
+            # The topic's limit applies to whole batches, and librdkafka does not split them.
+            "batch.size": min(bytes_max, self.batch_bytes),
             "queue.buffering.max.kbytes": max(bytes_max, QUEUE_BYTES) // 1024 + 1,
         }
         if confluent().libversion()[1] >= _REBOOTSTRAPS_SINCE:
@@ -160,30 +161,33 @@ class TopicWriter:
         self._producer = None
 
     def check_topic(self) -> None:
-        """Checks that the topic is still the one that was opened first. A producer would write to its successor.
+        """Checks that the topic still has its original ID, because a producer would write to a recreated topic.
 
         Raises:
-            UsageError: it does not exist, or was created again.
+            UsageError: the topic does not exist, or was recreated.
         """
         until_s = time.monotonic() + NEW_TOPIC_S
-        while not (found := self._read_topic_id()) and time.monotonic() < until_s:
+        while not (topic_id := self._read_topic_id()) and time.monotonic() < until_s:
             time.sleep(STOP_CHECK_S)
-        if not found:
-            had = f"it had the ID {self.topic_id}, and was deleted" if self.topic_id else "create it, or check its name"
-            raise UsageError(f"no such topic: {self.place}: {had}")
-        if self.topic_id and found != self.topic_id:
-            raise UsageError(
-                f"the topic was deleted and created again: {self.place}: it has the ID {found}, but the earlier rows "
-                f"went to {self.topic_id}: write all rows again, which for a stream needs a new state"
+        if not topic_id:
+            detail = (
+                f"it had the ID {self.topic_id}, and was deleted" if self.topic_id else "create it, or check its name"
             )
-        self.topic_id = found
+            raise UsageError(f"no such topic: {self.place}: {detail}")
+        if self.topic_id and topic_id != self.topic_id:
+            raise UsageError(
+                f"the topic was deleted and created again: {self.place}: it has the ID {topic_id}, but the earlier "
+                f"rows went to {self.topic_id}: write all rows again, which for a stream needs a new state"
+            )
+        self.topic_id = topic_id
 
     def _read_topic_id(self) -> str:
+        """Returns the current ID of the topic, or ``""`` if it does not exist."""
         assert self._admin is not None
         admin = self._admin
         topics = admin.kafka.TopicCollection([self.topic])
-        answers = admin.raw.describe_topics(topics, request_timeout=admin.timeout_s)
-        description = self._result(answers[self.topic], _MISSING)
+        futures = admin.raw.describe_topics(topics, request_timeout=admin.timeout_s)
+        description = self._result(futures[self.topic], _MISSING)
         return "" if description is None else str(description.topic_id)
 
     def read_limits(self) -> TopicLimits:
@@ -191,45 +195,46 @@ class TopicWriter:
         assert self._admin is not None
         admin = self._admin
         resource = admin.kafka.admin.ConfigResource("topic", self.topic)
-        answers = admin.raw.describe_configs([resource], request_timeout=admin.timeout_s)
-        settings = self._result(answers[resource], ("TOPIC_AUTHORIZATION_FAILED", *_MISSING)) or {}
+        futures = admin.raw.describe_configs([resource], request_timeout=admin.timeout_s)
+        settings = self._result(futures[resource], ("TOPIC_AUTHORIZATION_FAILED", *_MISSING)) or {}
         return TopicLimits.from_settings({name: entry.value for name, entry in settings.items() if entry.value})
 
-    def _result(self, answer: concurrent.futures.Future[Any], tolerated: tuple[str, ...]) -> Any:
-        """Waits for an answer of the admin client, and returns it; None for an error with one of some names."""
+    def _result(self, future: concurrent.futures.Future[Any], tolerated: tuple[str, ...]) -> Any:
+        """Waits for an admin request. Returns its result, or None for an error named in ``tolerated``."""
         assert self._admin is not None
-        self._wait(answer, self._admin, self._admin.timeout_s)
-        failure = answer.exception()
+        self._wait(future, self._admin, self._admin.timeout_s)
+        failure = future.exception()
         if failure is None:
-            return answer.result()
+            return future.result()
         if not isinstance(failure, self._admin.kafka.KafkaException):
             raise failure
         if failure.args[0].name() in tolerated:
             return None
         raise self._admin.error_of(failure.args[0], self._what)
 
-    def _wait(self, answer: concurrent.futures.Future[Any], client: Client, timeout_s: float) -> None:
+    def _wait(self, future: concurrent.futures.Future[Any], client: Client, timeout_s: float) -> None:
+        """Waits for a future. Raises a timeout error if it is overdue, or if the stream or job gives up."""
         until_s = time.monotonic() + timeout_s + OVERDUE_S
-        while not concurrent.futures.wait([answer], STOP_CHECK_S).done:
+        while not concurrent.futures.wait([future], STOP_CHECK_S).done:
             if self._should_give_up() or time.monotonic() > until_s:
                 raise self._no_answer(client)
 
     def request(self, method: Callable[..., Any], *arguments: Any) -> Any:
         """Returns the result of a blocking method of the producer, whose last argument is its timeout.
 
-        It runs in a thread, which is left behind if it does not return. librdkafka 2.16 waits for ever in
-        ``send_offsets_to_transaction`` if it has dropped the broker that it knows as the group's coordinator.
+        The method runs in a thread, which is abandoned if it does not return. librdkafka 2.16 blocks forever in
+        ``send_offsets_to_transaction`` if it has dropped the broker that it regards as the group's coordinator.
         """
         assert self._producer is not None
-        answer = concurrent.futures.Future[Any]()
+        future = concurrent.futures.Future[Any]()
         call = functools.partial(method, *arguments, self.answer_s)
-        threading.Thread(target=_answer, args=(answer, call), name="mrcore-kafka-request", daemon=True).start()
+        threading.Thread(target=_answer, args=(future, call), name="mrcore-kafka-request", daemon=True).start()
         try:
-            self._wait(answer, self._producer, self.answer_s)
+            self._wait(future, self._producer, self.answer_s)
         except MrcoreError:
-            threading.Thread(target=_poll_until, args=(self.producer, answer), daemon=True).start()
+            threading.Thread(target=_poll_until, args=(self.producer, future), daemon=True).start()
             raise
-        result, error = answer.result()
+        result, error = future.result()
         if error is not None:
             with self.errors():
                 raise error
@@ -239,10 +244,10 @@ class TopicWriter:
         """Hands messages to the producer, and waits whenever its queue is full.
 
         Returns:
-            The positions of those that are too large for the producer.
+            The indexes of the messages that are too large for the producer.
 
         Raises:
-            BatchRefused: this may also come from :meth:`flush`, or from a commit.
+            BatchRefused: the broker refused a batch. :meth:`flush` or a commit may also raise this.
         """
         too_large = []
         flushed_at = -1
@@ -258,6 +263,7 @@ class TopicWriter:
                     is_full = isinstance(error, BufferError)
                     if not is_full and error.args[0].name() != TOO_LARGE:
                         raise
+                # Resume at the message that failed. If it does not fit even after a flush, it is too large.
                 start = len(messages.values) - operator.length_hint(values) - 1
                 if is_full and start != flushed_at:
                     self.flush()
@@ -269,7 +275,7 @@ class TopicWriter:
         return too_large
 
     def _produce(self, messages: Messages, values: Iterator[Payload]) -> None:
-        """Queues messages. After an error, ``values`` is behind the value of the one that has failed."""
+        """Queues messages in the producer. After an error, ``values`` has advanced just past the failed message."""
         produce = self.producer.produce
         if not messages.headers and not messages.timestamps:
             collections.deque(map(produce, itertools.repeat(self.topic), values, messages.keys), 0)
@@ -280,16 +286,17 @@ class TopicWriter:
             produce(self.topic, value, key, timestamp=timestamp or 0, headers=headers or None)
 
     def flush(self) -> None:
-        """Waits until the broker has answered for all messages, for as long as it makes progress."""
+        """Waits until the broker has acknowledged all messages. Raises if a delivery fails or progress stops."""
         assert self._producer is not None
-        fewest = len(self.producer)
+        min_pending = len(self.producer)
         progress_s = time.monotonic()
         with self.errors():
-            while waiting := self.producer.flush(STOP_CHECK_S):
-                if waiting < fewest:
-                    fewest = waiting
+            while pending := self.producer.flush(STOP_CHECK_S):
+                if pending < min_pending:
+                    min_pending = pending
                     progress_s = time.monotonic()
-                elif (failure := self._failure_of_transaction()) is not None:  # whose messages may wait for an abort
+                # Its messages may be waiting for an abort.
+                elif (failure := self._failure_of_transaction()) is not None:
                     raise self._error_of(failure)
                 elif self._should_give_up() or time.monotonic() - progress_s > self.answer_s:
                     raise self._no_answer(self._producer)
@@ -298,7 +305,7 @@ class TopicWriter:
 
     @contextlib.contextmanager
     def errors(self) -> Iterator[None]:
-        """Turns the exceptions of the producer in a block into ours."""
+        """Translates the producer's exceptions raised in the block into mrcore errors."""
         try:
             yield
         except confluent().KafkaException as exception:
@@ -307,10 +314,11 @@ class TopicWriter:
             raise self._error_of(error if cause is None else cause) from None
 
     def _failure_of_transaction(self) -> Any:
-        """Returns the error that has failed the open transaction, or None."""
+        """Returns the error that caused the open transaction to fail, or None."""
         try:
             if self._is_transactional:
-                self.producer.begin_transaction()  # fails without an effect; like all such calls, with that error
+                # This call fails without any effect. Like every transactional call, it raises the transaction's error.
+                self.producer.begin_transaction()
         except confluent().KafkaException as exception:
             if exception.args[0].txn_requires_abort() or exception.args[0].fatal():
                 return exception.args[0]
@@ -322,6 +330,7 @@ class TopicWriter:
         return self._error_of(error) if client is self._producer else client.error_of(error, self._what)
 
     def _error_of(self, error: Any) -> MrcoreError:
+        """Returns the mrcore error for a producer's ``KafkaError``. After a timeout, it also raises the time limit."""
         assert self._producer is not None
         if error.name() in _TOO_LARGE:
             return BatchRefused(TOO_LARGE)
@@ -333,20 +342,23 @@ class TopicWriter:
             self.answer_s = min(2 * self.answer_s, REQUEST_MAX_S)
         try:
             return self._producer.error_of(error, self._what)
-        except confluent().KafkaException:  # its poll has raised a fatal error, which comes only once
+        except confluent().KafkaException:  # polling raised a fatal error, which is raised only once
             return self._producer.error_of(error, self._what)
 
 
-def _answer(answer: concurrent.futures.Future[Any], call: Callable[[], Any]) -> None:
-    """Sets the result of a call and its error. That loses its traceback, with which a cycle would keep the client."""
+def _answer(future: concurrent.futures.Future[Any], call: Callable[[], Any]) -> None:
+    """Runs ``call``, and sets the future to the pair of its result and its error.
+
+    The error's traceback is removed, because it would form a cycle that keeps the client alive.
+    """
     try:
-        answer.set_result((call(), None))
+        future.set_result((call(), None))
     except Exception as error:
-        answer.set_result((None, error.with_traceback(None)))
+        future.set_result((None, error.with_traceback(None)))
 
 
-def _poll_until(producer: Any, answer: concurrent.futures.Future[Any]) -> None:
-    """Empties the queue of events of a producer that a call keeps alive, or else its statistics would fill it."""
-    while not concurrent.futures.wait([answer], OVERDUE_S).done:
+def _poll_until(producer: Any, future: concurrent.futures.Future[Any]) -> None:
+    """Drains a producer's event queue until an abandoned call returns, so that statistics do not fill the queue."""
+    while not concurrent.futures.wait([future], OVERDUE_S).done:
         with contextlib.suppress(confluent().KafkaException):
             producer.poll(0)

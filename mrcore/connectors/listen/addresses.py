@@ -1,4 +1,4 @@
-"""Opens the sockets at which a stream listens: for this machine or this user only, unless the user says otherwise."""
+"""Opens a stream's listening socket. By default, only this machine (TCP) or this user (Unix) can reach it."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from mrcore.net.addresses import WAITING, Address, Endpoint, listen_at, resolve
 
 
 class ListeningSocket(NamedTuple):
-    """A socket that listens.
+    """A listening socket.
 
     Attributes:
-        address: as the user would write it, with the port that the system chose for 0.
+        address: the address as the user would write it, with the port that the system chose for port 0.
         is_open: whether other machines or users can reach it.
-        made: device and inode of the socket's file; None: it has none.
+        made: the device and inode of the socket's file, or None for TCP.
     """
 
     socket: socket.socket
@@ -28,7 +28,7 @@ class ListeningSocket(NamedTuple):
     made: tuple[int, int] | None = None
 
     def close(self) -> None:
-        """Closes the socket, and removes its file unless that is another's now."""
+        """Closes the socket, and removes its file unless another process has replaced it."""
         self.socket.close()
         path = self.address.removeprefix("unix:")
         if self.made is not None:
@@ -39,20 +39,20 @@ class ListeningSocket(NamedTuple):
 
 
 def open_socket(address: str, *, anyone: bool) -> ListeningSocket:
-    """Listens at an address.
+    """Returns a socket that listens at a ``tcp:`` or ``unix:`` address.
 
     Args:
-        anyone: other machines or users may reach it.
+        anyone: whether other machines or users may reach it.
 
     Raises:
-        UsageError: it is no address, or others could reach it although nobody said that they may.
-        MrcoreError: another program has it, or the system refuses.
+        UsageError: the address is invalid, or other machines could reach it although ``anyone`` is False.
+        MrcoreError: the address is in use, or the system refuses it.
     """
-    kind, _, place = address.partition(":")
+    kind, _, location = address.partition(":")
     try:
-        if kind == "unix" and place:
-            return _open_unix(place, anyone=anyone)
-        host, _, port = place.rpartition(":")
+        if kind == "unix" and location:
+            return _open_unix(location, anyone=anyone)
+        host, _, port = location.rpartition(":")
         if kind == "tcp" and host and port.isdecimal() and int(port) < 1 << 16:
             return _open_tcp(host.strip("[]"), int(port), anyone=anyone)
     except OSError as error:
@@ -75,7 +75,7 @@ def _open_unix(path: str, *, anyone: bool) -> ListeningSocket:
     _remove_dead(path)
     listening = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
-        os.fchmod(listening.fileno(), 0o600)  # Linux gives the file these rights, so it never has others
+        os.fchmod(listening.fileno(), 0o600)  # Linux creates the file with this mode, so it is never more permissive
         listening.bind(path)
         if anyone:
             os.chmod(path, 0o666)
@@ -88,14 +88,14 @@ def _open_unix(path: str, *, anyone: bool) -> ListeningSocket:
 
 
 def _remove_dead(path: str) -> None:
-    """Removes the socket file that a process left when it died."""
+    """Removes a socket file left by a dead process. Raises if it is still in use, or is not a socket."""
     try:
         if not stat.S_ISSOCK(os.lstat(path).st_mode):
             raise UsageError(f"not a socket: {shown(path)}: choose a path that does not exist yet")
     except FileNotFoundError:
         return
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-        probe.setblocking(False)  # one that lives and is busy does not answer at once
+        probe.setblocking(False)  # a live but busy listener would block the call
         with contextlib.suppress(ConnectionRefusedError):
             with contextlib.suppress(BlockingIOError):
                 probe.connect(path)

@@ -1,4 +1,4 @@
-"""What is known of a connection: its lines, how fast they come, and where its sender goes on."""
+"""The state of one incoming connection: line splitting, rate limiting, and acknowledgements to the sender."""
 
 from __future__ import annotations
 
@@ -16,22 +16,22 @@ if TYPE_CHECKING:
 
 _RESUME = re.compile(rb"mrcore-resume ([\w.-]{1,64})\r?\n")
 _HTTP = re.compile(rb"[A-Z]+ \S+ HTTP/\d(?:\.\d)?\r?\n")
-_BURST_S = 1.0  # what a connection did not send in so long, it may send at once
+_BURST_S = 1.0  # a connection may save up this many seconds of its rate for a burst
 
 
 class Refused(Exception):
-    """A sender did what it must not do; the text tells it."""
+    """A connection is rejected. The message is sent to the sender."""
 
 
 class Connection:
     """A connection, or standard input.
 
     Attributes:
-        fd: from which to read.
-        lines: cuts them out of what comes.
-        sender: name of a sender that can go on after a break; empty: it has none.
-        heard_s: when something came last.
-        last_bytes: what has come since the stream wants to end.
+        fd: the descriptor to read from.
+        lines: splits the received bytes into lines.
+        sender: the name under which the sender can resume after a disconnect; empty if it has none.
+        heard_s: when data last arrived.
+        last_bytes: the number of bytes received since the stream began to stop.
     """
 
     def __init__(self, fd: int, listener: Listener, link: socket.socket | None = None) -> None:
@@ -43,27 +43,30 @@ class Connection:
         self.heard_s = time.monotonic()
         self.last_bytes = 0
         self._is_new = True
-        self._paid_s = 0.0  # up to when the rate allows what has come
+        self._paid_s = 0.0  # the time at which the received bytes are within the rate limit
         self._wanted = -1
         self._told = -1
         self._unsent = b""
 
     @property
     def is_standard_input(self) -> bool:
-        """Whether this is no connection."""
+        """Whether this reads standard input rather than a socket."""
         return self._link is None
 
     def note(self, size: int) -> float:
-        """Notes that bytes have come. Returns until when nothing more is to be read."""
+        """Records that ``size`` bytes arrived. Returns the monotonic time until which the rate limit pauses reading."""
         self.heard_s = time.monotonic()
         self._paid_s = max(self._paid_s, self.heard_s - _BURST_S) + size / self._rate
         return self._paid_s
 
     def greet(self, pieces: list[bytes | None]) -> bool:
-        """Looks at the first line. Returns whether it was a sender's name, which is then no line of the input.
+        """Returns whether the connection's first line is ``mrcore-resume NAME``, and if so stores the sender's name.
+
+        That line is not part of the input. After the first line, the result is always False.
 
         Raises:
-            Refused: a web page has sent it, perhaps without the user's knowledge; or the sender does not wait.
+            Refused: the line is an HTTP request, which a web page may have sent without the user's knowledge; or the
+                handshake is malformed, or the sender did not wait for the reply.
         """
         if not self._is_new or not pieces or self._link is None:
             return False
@@ -73,30 +76,30 @@ class Connection:
             raise Refused("this is not an HTTP server")
         if not first.startswith(b"mrcore-resume "):
             return False
-        found = _RESUME.fullmatch(first)
-        if found is None or pieces[1:] or self.lines.has_part:
+        match = _RESUME.fullmatch(first)
+        if match is None or pieces[1:] or self.lines.has_part:
             raise Refused("send 'mrcore-resume NAME', and wait for the answer")
-        self.sender = found[1].decode()
+        self.sender = match[1].decode()
         return True
 
     def answer(self, lines: int) -> None:
-        """Tells the sender how many of its lines it need not send again."""
+        """Acknowledges to the sender the total number of its lines that it need not send again."""
         self._wanted = lines
         self.flush()
 
     def flush(self) -> None:
-        """Sends what the sender was not told yet, as far as it takes that now."""
+        """Sends as much of the pending acknowledgement as the socket accepts without blocking."""
         while self._link is not None and (self._unsent or self._told != self._wanted):
             if not self._unsent:
                 self._told = self._wanted
                 self._unsent = b"%d\n" % self._wanted
             try:
                 self._unsent = self._unsent[self._link.send(self._unsent) :]
-            except OSError:  # it does not read now, or is gone
+            except OSError:  # the sender is not reading, or has disconnected
                 return
 
     def close(self, why: str = "") -> None:
-        """Closes the connection, and tells the sender why, if there is a reason."""
+        """Closes the connection. If a reason is given, it is first sent to the sender as an error."""
         if self._link is not None:
             self.flush()
             if why:

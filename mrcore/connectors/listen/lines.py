@@ -1,4 +1,4 @@
-"""Cuts what comes over a connection into whole lines, and leaves out those that would harm others."""
+"""Splits the bytes of a connection into whole lines, and drops lines that would harm other senders' data."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ if TYPE_CHECKING:
 
 
 class Lines:
-    """The lines of one connection.
+    """Splits the bytes of one connection into lines.
 
     Args:
-        line_bytes: a longer line is left out. No call of :meth:`take` may get more bytes than that.
-        quoting: delimiter and quote of CSV. There, a quote that nobody closes would swallow the lines of others, so a
-            line with misplaced quotes is left out. None: quotes have no meaning.
+        line_bytes: the maximum line length; longer lines are dropped. No call of :meth:`take` may pass more bytes than
+            this.
+        quoting: the CSV delimiter and quote, or None if quotes have no meaning. An unclosed quote would absorb the
+            lines of other senders, so a line with misplaced quotes is dropped.
     """
 
     def __init__(self, line_bytes: int, quoting: tuple[bytes, bytes] | None = None) -> None:
@@ -24,9 +25,9 @@ class Lines:
         self._is_too_long = False
         self._quote = quoting[1] if quoting else b""
         if quoting:
-            between, quote = map(re.escape, quoting)
-            field = b"(?:%b(?>[^%b]++|%b%b)*+%b|[^%b%b]*+)" % (quote, quote, quote, quote, quote, quote, between)
-            self._row = re.compile(b"%b(?>%b%b)*+" % (field, between, field))
+            delimiter, quote = map(re.escape, quoting)
+            field = b"(?:%b(?>[^%b]++|%b%b)*+%b|[^%b%b]*+)" % (quote, quote, quote, quote, quote, quote, delimiter)
+            self._row = re.compile(b"%b(?>%b%b)*+" % (field, delimiter, field))
 
     @property
     def has_part(self) -> bool:
@@ -34,43 +35,45 @@ class Lines:
         return self._is_too_long or bool(self._rest)
 
     def take(self, data: bytes) -> list[bytes | None]:
-        """Returns the lines that have ended, several in one piece, in their order; None: a line that was left out."""
+        """Consumes received bytes. Returns blocks of complete lines in order, with None for each dropped line."""
         end = data.rfind(b"\n") + 1
         if not end:
             self._hold(data)
             return []
-        found: list[bytes | None] = []
-        first = data.find(b"\n") + 1
-        if self._is_too_long or len(self._rest) + first > self._line_bytes:
-            found.append(None)
-            whole = data[first:end]
+        blocks: list[bytes | None] = []
+        first_line_end = data.find(b"\n") + 1
+        if self._is_too_long or len(self._rest) + first_line_end > self._line_bytes:
+            blocks.append(None)
+            complete_lines = data[first_line_end:end]
         else:
-            whole = bytes(self._rest) + data[:end]
+            complete_lines = bytes(self._rest) + data[:end]
         self._rest = bytearray()
         self._is_too_long = False
         self._hold(data[end:])
-        if self._quote and self._quote in whole:
-            found += self._rows(whole)
-        elif whole:
-            found.append(whole)
-        return found
+        if self._quote and self._quote in complete_lines:
+            blocks += self._rows(complete_lines)
+        elif complete_lines:
+            blocks.append(complete_lines)
+        return blocks
 
     def _hold(self, part: bytes) -> None:
+        """Buffers part of an unterminated line, or discards the line once it exceeds the maximum length."""
         if self._is_too_long or len(self._rest) + len(part) > self._line_bytes:
             self._rest = bytearray()
             self._is_too_long = True
         else:
             self._rest += part
 
-    def _rows(self, whole: bytes) -> Iterator[bytes | None]:
-        good: list[bytes] = []
-        for line in whole.split(b"\n")[:-1]:
+    def _rows(self, complete_lines: bytes) -> Iterator[bytes | None]:
+        """Yields blocks of correctly quoted CSV lines, and None for each line with misplaced quotes."""
+        valid_lines: list[bytes] = []
+        for line in complete_lines.split(b"\n")[:-1]:
             if self._quote not in line or self._row.fullmatch(line.removesuffix(b"\r")):
-                good.append(line + b"\n")
+                valid_lines.append(line + b"\n")
                 continue
-            if good:
-                yield b"".join(good)
+            if valid_lines:
+                yield b"".join(valid_lines)
             yield None
-            good = []
-        if good:
-            yield b"".join(good)
+            valid_lines = []
+        if valid_lines:
+            yield b"".join(valid_lines)

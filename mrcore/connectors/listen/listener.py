@@ -1,4 +1,4 @@
-"""Says where a stream listens, and what it takes from there."""
+"""The settings of a listening source: its address, its spool and its limits."""
 
 from __future__ import annotations
 
@@ -6,21 +6,21 @@ import msgspec
 
 
 class Listener(msgspec.Struct, frozen=True):
-    """What :func:`mrcore.listen` was given.
+    """The settings from a call of :func:`mrcore.listen`.
 
     Attributes:
         address: ``tcp:HOST:PORT``, ``unix:PATH`` or ``-``.
-        spool: the directory.
-        ending: of the names of its parts.
-        head: of each part.
-        quoting: delimiter and quote of CSV; None: a quote has no meaning.
-        keeps: the spool keeps what was read.
-        anyone: other machines or users may send.
-        line_bytes: length of the longest line that is taken.
-        connections: how many there may be at a time.
-        rate: bytes a second that are taken from a connection.
-        silence_s: a connection from which nothing comes for so long is closed.
-        unread_bytes: if so much of the spool is unread, nothing more is taken.
+        spool: the spool's directory.
+        ending: the file extension of the spool's parts.
+        head: the header at the start of each part.
+        quoting: the CSV delimiter and quote, or None if quotes have no meaning.
+        keeps: whether the spool retains lines after they were read.
+        anyone: whether other machines or users may send.
+        line_bytes: the maximum length of a line.
+        connections: the maximum number of concurrent connections.
+        rate: the maximum bytes per second read from one connection.
+        silence_s: the idle timeout after which a connection is closed.
+        unread_bytes: the server stops reading while this many bytes of the spool are unread.
     """
 
     address: str

@@ -1,7 +1,7 @@
-"""Reads what senders send, in a thread of its own, and appends it to the spool.
+"""Receives lines from senders in a background thread, and appends them to the spool.
 
-A line counts when it is in the spool. While the stream is far behind, or the disk is full, nothing is read, so that
-senders have to wait.
+A line is accepted once it is in the spool. While the stream lags too far or the disk is full, the server stops reading,
+which applies backpressure to the senders.
 """
 
 from __future__ import annotations
@@ -34,20 +34,20 @@ PIECE_BYTES = 256 << 10
 TICK_S = 0.1
 REST_S = 0.005
 FULL_S = 1.0
-"""How long to wait for senders, while one of them or the stream has to rest, and for room on the disk."""
+"""The poll intervals: normally, during throttling or backpressure, and while the disk is full."""
 LAST_BYTES = 8 << 20
-"""At the end, so much more is read of a connection: the system holds less than that of what was sent already."""
+"""How much more is read from a connection at shutdown. The system buffers less than this of data already sent."""
 
 
 class Server:
-    """Listens from the beginning, and reads from :meth:`start` on.
+    """Receives lines into a spool. It listens as soon as it is created, and reads after :meth:`start`.
 
     Args:
-        spool: takes the lines. Nobody else appends to it.
-        is_durable: a sender is told of lines when a power failure does not take them any more.
+        spool: the spool for the lines. This server must be its only writer.
+        is_durable: whether to acknowledge lines only after fsync.
 
     Attributes:
-        counters: what was left out: ``lines_refused``, ``lines_cut_off`` and ``connections_refused``.
+        counters: the counts of dropped input: ``lines_refused``, ``lines_cut_off`` and ``connections_refused``.
 
     Raises:
         UsageError, MrcoreError: see :func:`mrcore.connectors.listen.addresses.open_socket`.
@@ -62,10 +62,10 @@ class Server:
         self._is_full = False
         self._is_over = False
         self._connections: dict[int, Connection] = {}
-        self._last_accepts = 0  # since the end has begun
-        self._resting: dict[int, float] = {}  # until when
-        self._selector = selectors.PollSelector()  # which takes files, too
-        self._senders = Senders(spool)  # first, because senders take an open address to mean that it is ready
+        self._last_accepts = 0  # accept attempts since the shutdown began
+        self._resting: dict[int, float] = {}  # by descriptor: when reading may resume
+        self._selector = selectors.PollSelector()  # unlike epoll, poll also accepts regular files
+        self._senders = Senders(spool)  # before listening, because senders treat an open address as ready
         try:
             self._listening = None if listener.address == "-" else open_socket(listener.address, anyone=listener.anyone)
         except BaseException:
@@ -83,12 +83,12 @@ class Server:
         self._run: Future[None] | None = None
 
     def start(self, unread: Callable[[], int], has_come: Callable[[], None], has_ended: Callable[[], None]) -> None:
-        """Begins to read.
+        """Starts the thread that reads from the connections.
 
         Args:
-            unread: tells how many bytes of the spool the stream has not read.
-            has_come: is called when there are new lines, and when this has failed.
-            has_ended: is called at the end of standard input.
+            unread: returns how many bytes of the spool the stream has not read.
+            on_data: called when there are new lines, and when the thread ends or fails.
+            on_end: called at the end of standard input.
         """
         self._unread = unread
         self._has_come = has_come
@@ -99,12 +99,12 @@ class Server:
         self._run.add_done_callback(lambda _: has_come())
 
     def check(self) -> None:
-        """Raises the error with which the thread has ended."""
+        """Raises the error of the server's thread, if it has failed."""
         if self._run is not None and self._run.done():
             self._run.result()
 
     def stop(self) -> None:
-        """Reads what was sent already, and ends all connections. A second call does nothing."""
+        """Reads the data that was already sent, and closes all connections. A second call does nothing."""
         if self._is_over:
             return
         self._is_over = True
@@ -120,12 +120,13 @@ class Server:
     # ---- the thread ---------------------------------------------------------------------------------
 
     def _serve(self) -> None:
+        """Runs the server's event loop until it is stopped, and then reads the data that was already sent."""
         while not self._stopping.is_set():
             if self._unread() < self._listener.unread_bytes:
                 self._look(REST_S if self._resting else TICK_S)
             else:
                 self._stopping.wait(REST_S)
-                for connection in self._connections.values():  # nobody can tell whether they are silent
+                for connection in self._connections.values():  # time under backpressure does not count as idle time
                     connection.heard_s = time.monotonic()
             self._look_after()
         self._rouse(math.inf)
@@ -133,17 +134,18 @@ class Server:
             pass
 
     def _look(self, timeout_s: float) -> bool:
-        """Takes what has come. Returns whether there was anything."""
+        """Waits for ready sockets, and accepts or reads from them. Returns whether any was ready."""
         ready = self._selector.select(timeout_s)
         for key, _ in ready:
             connection = self._connections.get(key.fd)
             if key.data is None:
                 self._accept()
-            elif connection is not None and connection is key.data:  # else it has been ended just now
+            elif connection is not None and connection is key.data:  # otherwise it was closed earlier in this loop
                 self._read(connection)
         return bool(ready)
 
     def _look_after(self) -> None:
+        """Closes idle connections. Also resumes throttled connections and sends pending acknowledgements."""
         now_s = time.monotonic()
         self._rouse(now_s)
         for connection in tuple(self._connections.values()):
@@ -152,25 +154,26 @@ class Server:
                 self._end(connection, "idle timeout")
 
     def _rouse(self, now_s: float) -> None:
-        """Reads again from connections that have rested as long as their rate wants."""
+        """Resumes reading from the connections whose rate-limit pause has ended."""
         for fd in [fd for fd, until_s in self._resting.items() if until_s <= now_s]:
             del self._resting[fd]
             self._selector.register(fd, selectors.EVENT_READ, self._connections[fd])
 
     def _accept(self) -> None:
+        """Accepts one connection, or rejects it at the connection limit. At shutdown, only the backlog is accepted."""
         assert self._listening is not None
         if self._stopping.is_set():
             self._last_accepts += 1
-            if self._last_accepts > 2 * WAITING:  # the system holds a few more than it was told
+            if self._last_accepts > 2 * WAITING:  # the kernel queues a few more than the requested backlog
                 self._selector.unregister(self._listening.socket)
                 return
         try:
-            link, _ = self._listening.socket.accept()
-        except OSError:  # it has gone again, or no descriptor is left
+            client_socket, _ = self._listening.socket.accept()
+        except OSError:  # the client has disconnected, or no descriptor is left
             self._stopping.wait(REST_S)
             return
-        link.setblocking(False)
-        connection = Connection(link.fileno(), self._listener, link)
+        client_socket.setblocking(False)
+        connection = Connection(client_socket.fileno(), self._listener, client_socket)
         if len(self._connections) >= self._listener.connections:
             self.counters["connections_refused"] += 1
             connection.close("too many connections")
@@ -181,19 +184,20 @@ class Server:
         self._connections[connection.fd] = connection
         self._selector.register(connection.fd, selectors.EVENT_READ, connection)
 
-    def _end(self, connection: Connection, why: str = "") -> None:
+    def _end(self, connection: Connection, reason: str = "") -> None:
         if self._resting.pop(connection.fd, None) is None:
             self._selector.unregister(connection.fd)
         del self._connections[connection.fd]
         self.counters["lines_cut_off"] += connection.lines.has_part
-        connection.close(why)
+        connection.close(reason)
 
     def _read(self, connection: Connection) -> None:
+        """Reads one block from a connection, spools its complete lines, and applies the rate limit."""
         try:
             data = os.read(connection.fd, min(PIECE_BYTES, self._listener.line_bytes))
         except BlockingIOError:
             return
-        except OSError:  # it broke off
+        except OSError:  # the connection broke
             data = b""
         if not data:
             self._end(connection)
@@ -222,16 +226,17 @@ class Server:
     # ---- lines --------------------------------------------------------------------------------------
 
     def _resume(self, connection: Connection) -> None:
-        """Tells a sender where to go on. An older connection of the same sender has broken off."""
-        known = self._senders.lines
-        if connection.sender not in known and len(known) >= SENDERS_MAX:
+        """Sends a resuming sender its number of accepted lines, and closes its older, broken connection."""
+        line_counts = self._senders.lines
+        if connection.sender not in line_counts and len(line_counts) >= SENDERS_MAX:
             raise Refused(f"more than {SENDERS_MAX:,} senders: reuse the name of one that has finished")
         for other in tuple(self._connections.values()):
             if other.sender == connection.sender and other is not connection:
                 self._end(other, "another connection has the same name")
-        connection.answer(known.get(connection.sender, 0))
+        connection.answer(line_counts.get(connection.sender, 0))
 
     def _take(self, connection: Connection, pieces: list[bytes | None]) -> None:
+        """Appends blocks of lines to the spool, and acknowledges them to a named sender. None is a dropped line."""
         for piece in pieces:
             self.counters["lines_refused"] += piece is None
             if (piece or connection.sender) and not self._append(connection.sender, piece or b""):
@@ -243,32 +248,36 @@ class Server:
         self._has_come()
 
     def _append(self, sender: str, lines: bytes) -> bool:
-        """Appends lines, or notes that one was refused. Returns False if the disk is full and the stream ends."""
+        """Appends lines to the spool, waiting while the disk is full. Empty ``lines`` records one dropped line.
+
+        Returns False if the stream stops while the disk is full.
+        """
         rest = memoryview(lines)
-        is_noted = False
-        is_told = False
+        is_logged = False
+        has_warned = False
         while not self._is_full:
             count = 0
             try:
-                if not is_noted:
+                if not is_logged:
                     self._spool.look_after()
                     self._note(sender, lines)
-                    is_noted = True
+                    is_logged = True
                 if not rest or (count := self._spool.append(rest)) == len(rest):
                     return True
             except DiskFullError:
                 pass
             rest = rest[count:]
             if not count:
-                if not is_told:
+                if not has_warned:
                     _log(f"no space for incoming data: {shown(self._spool.path)}: senders wait until space is free")
-                is_told = True
+                has_warned = True
                 if self._stopping.wait(FULL_S):
                     self._is_full = True
                     self._spool.cut()
         return False
 
     def _note(self, sender: str, lines: bytes) -> None:
+        """Records a named sender's lines in the write-ahead log of senders, before they are appended to the spool."""
         if sender:
             self._senders.note(sender, lines.count(b"\n") or 1, len(lines))
             if self._is_durable:

@@ -1,4 +1,4 @@
-"""The source of a stream that listens: a spool, what appends to it, and what reads it."""
+"""The source for ``listen()``: a spool, the server that appends to it, and the partition that reads it."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 
 class ListeningEnumerator(PartitionEnumerator):
-    """One partition; see :class:`mrcore.connectors.partitions.PartitionEnumerator`.
+    """The :class:`mrcore.connectors.partitions.PartitionEnumerator` of ``listen()``. The spool is its only partition.
 
     Args:
-        is_durable: see :class:`mrcore.connectors.listen.server.Server`.
-        state: what :meth:`state` returned in the stream's last life.
+        is_durable: whether to acknowledge lines only after fsync.
+        state: the result of :meth:`state` in the previous run.
 
     Raises:
-        UsageError, OutputExistsError, MrcoreError: the spool or the address cannot be had.
+        UsageError, OutputExistsError, MrcoreError: the spool or the address cannot be opened.
     """
 
     def __init__(self, listener: Listener, *, is_durable: bool, state: bytes) -> None:
@@ -48,22 +48,22 @@ class ListeningEnumerator(PartitionEnumerator):
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
 
     def start(self, drain: Callable[[], None]) -> None:
-        """Begins to take lines."""
+        """Starts receiving lines."""
         self._server.start(lambda: self._lines.unread, self._has_come, drain)
 
     def counters(self) -> dict[str, int]:
-        """Returns what was left out."""
+        """Returns the nonzero counts of dropped lines and refused connections."""
         return {name: count for name, count in sorted(self._server.counters.items()) if count}
 
     def fileno(self) -> int:
-        """Returns a descriptor that can be read when lines have come."""
+        """Returns a descriptor that becomes readable when lines arrive."""
         return self._woken
 
     def clear(self) -> bool:
-        """Makes :meth:`fileno` wait for more lines.
+        """Clears the pending events of :meth:`fileno`. Returns False, because no new partition can appear.
 
         Raises:
-            MrcoreError: nothing more can be taken.
+            MrcoreError: the server has failed.
         """
         with contextlib.suppress(BlockingIOError):
             os.read(self._woken, 4096)
@@ -71,18 +71,18 @@ class ListeningEnumerator(PartitionEnumerator):
         return False
 
     def look(self, now_s: float) -> list[str]:
-        """Returns the partition: once, and again if an earlier run was killed behind its end."""
+        """Returns the partition's name on the first call, and again if an earlier run ended it and was then killed."""
         is_new = not self._is_found or (self._lines.ended is not None and not self._is_last)
         self._is_found = True
         return [self._lines.name] if is_new else []
 
     def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> SpooledLines:
-        """Returns the partition."""
+        """Returns the reader of the spool, which is the only partition."""
         self._is_found = True
         return self._lines
 
     def finish(self) -> None:
-        """Takes what was sent already, and nothing more."""
+        """Spools the lines that were already sent, stops the server, and lets the partition end."""
         self._server.stop()
         self._server.check()
         self._lines.finish()
@@ -92,25 +92,25 @@ class ListeningEnumerator(PartitionEnumerator):
         raise UsageError("cut() is not supported for listen(): read the files that its keep= option retains")
 
     def state(self) -> bytes:
-        """Returns where the partition has ended, if it has. Else its position says all."""
+        """Returns the partition's end position, or ``b""`` if it has not ended and its read position suffices."""
         return b"" if self._lines.ended is None else msgspec.msgpack.encode(self._lines.ended)
 
     def sync(self) -> None:
-        """Makes durable what the stream may have read."""
+        """Syncs the spool, so that every line that the stream may have read is durable."""
         self._spool.sync()
 
     def release(self, snapshot: Snapshot) -> None:
-        """Removes what is not read again after a snapshot."""
+        """Deletes the parts of the spool that a checkpoint has made unnecessary."""
         for cut in snapshot.partitions:
             if cut.position:
                 self._spool.release(msgspec.msgpack.decode(cut.position, type=Position).file.inode)
 
     def forget(self, cuts: Sequence[PartitionCut]) -> None:
-        """Removes everything, because the stream was drained of it: another one would count it again."""
+        """Clears the spool after the stream was drained, so that another stream does not process its lines again."""
         self._spool.clear()
 
     def close(self) -> None:
-        """Ends all connections, and closes the spool."""
+        """Closes all connections and the spool."""
         self._server.stop()
         self._lines.close()
         self._spool.close()
@@ -118,5 +118,6 @@ class ListeningEnumerator(PartitionEnumerator):
         os.close(self._wake)
 
     def _has_come(self) -> None:
+        """Wakes the stream by making :meth:`fileno` readable."""
         with contextlib.suppress(BlockingIOError):
             os.write(self._wake, b"!")
