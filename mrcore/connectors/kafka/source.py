@@ -132,7 +132,12 @@ class KafkaSource(StreamSource):
                 if error.args[0].name().lstrip("_").startswith("UNKNOWN_"):
                     raise Unavailable(f"{self.name} is being created or deleted: {admin.address}: try again") from None
                 raise
-        starts = firsts if self.start == "earliest" else stable if self.start == "latest" else timed
+        if self.start == "earliest":
+            starts = firsts
+        elif self.start == "latest":
+            starts = stable
+        else:
+            starts = timed
         starts = {name: min(starts[name], ends[name]) if starts.get(name, -1) >= 0 else ends[name] for name in names}
         return [
             SourcePartition(name, min(firsts[name], ends[name]), ends[name], starts[name], log_ids[name])

@@ -82,7 +82,7 @@ class Server:
         self._thread = ThreadPool(1, "mrcore-listening")
         self._run: Future[None] | None = None
 
-    def start(self, unread: Callable[[], int], has_come: Callable[[], None], has_ended: Callable[[], None]) -> None:
+    def start(self, unread: Callable[[], int], on_data: Callable[[], None], on_end: Callable[[], None]) -> None:
         """Starts the thread that reads from the connections.
 
         Args:
@@ -91,12 +91,12 @@ class Server:
             on_end: called at the end of standard input.
         """
         self._unread = unread
-        self._has_come = has_come
-        self._has_ended = has_ended
+        self._has_come = on_data
+        self._has_ended = on_end
         if self._listening is None:
             self._add(Connection(standard_input.descriptor(), self._listener))
         self._run = self._thread.submit(self._serve)
-        self._run.add_done_callback(lambda _: has_come())
+        self._run.add_done_callback(lambda _: on_data())
 
     def check(self) -> None:
         """Raises the error of the server's thread, if it has failed."""
