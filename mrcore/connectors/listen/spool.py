@@ -1,4 +1,4 @@
-"""Lines that other programs have sent, in numbered files that only grow, so that a stream can read them again.
+"""Stores received lines in numbered append-only files (*parts*), so that a stream can replay them.
 
 ::
 
@@ -8,8 +8,8 @@
     DIR/_work/lock                      one process has the spool at a time
     DIR/_stream                         says that mrcore made the folder, so that jobs which read it leave out _work
 
-A part has whole lines, behind a head such as the names of columns. Only the last line of the last part may be cut off,
-by the end of a process. Nobody has read that line, so the next process removes it.
+A part holds whole lines after a header, such as the column names. Only the last line of the last part may be
+incomplete, if a process was killed. That line has never been read, so the next process removes it.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from mrcore.storage.filesystem.ownership import others_may_write, why_not_own
 from mrcore.storage.filesystem.removal import list_names
 
 PART_BYTES = 64 << 20
-"""A part with so many bytes is complete."""
+"""A part is complete once it reaches this size."""
 PART_S = 3600.0
-"""In a spool that is kept, so is one that is so old: jobs read complete parts only."""
+"""In a retained spool, a part is also complete at this age, because batch jobs read only complete parts."""
 _SIGN = b"_stream"
 _WORK = b"_work"
 _PIECE = 64 << 10
@@ -38,21 +38,22 @@ _NO_ROOM = (errno.ENOSPC, errno.EDQUOT)
 
 
 class Spool:
-    """The folder. One thread appends; others may read parts, :meth:`sync` and :meth:`release`.
+    """A spool directory. One thread appends; other threads may read parts, :meth:`sync` and :meth:`release`.
 
     Args:
-        ending: of the names of parts, such as ``jsonl``.
-        head: bytes at the beginning of each part.
-        keeps: nothing is ever removed.
+        ending: the file extension of the parts, such as ``jsonl``.
+        head: the header at the start of each part.
+        keeps: whether to retain all parts forever.
 
     Attributes:
-        work: the folder for what is no part.
-        sizes: bytes of each part, by its number.
-        live: number of the part to which lines are appended.
-        appended: bytes of all parts, also of those that are gone since the spool was opened.
+        work: the directory for all files other than complete parts.
+        sizes: the size in bytes of each part, by its number.
+        live: the number of the part to which lines are appended.
+        appended: the total size of all parts, including those deleted since the spool was opened.
 
     Raises:
-        OutputExistsError: another process has the spool, or the folder is something else or somebody else's.
+        OutputExistsError: another process is using the spool, or the directory is not a spool or belongs to another
+            user.
     """
 
     def __init__(self, path: bytes, ending: str, head: bytes = b"", *, keeps: bool = False) -> None:
@@ -79,9 +80,9 @@ class Spool:
         self.appended = sum(self.sizes.values())
 
     def append(self, lines: memoryview) -> int:
-        """Appends lines, and returns how many bytes of them; fewer than all, perhaps none: the disk is full.
+        """Appends lines, and returns the number of bytes written. A short or zero count means that the disk is full.
 
-        Then go on with the rest when there is room again, or call :meth:`cut`.
+        In that case, append the rest once there is free space, or call :meth:`cut`.
         """
         try:
             count = os.write(self._fd, lines)
@@ -95,12 +96,12 @@ class Spool:
         return count
 
     def cut(self) -> None:
-        """Removes the part of a line behind the last whole one."""
+        """Removes an incomplete last line from the current part."""
         with writing(self.path):
             self.sizes[self.live] = _make_whole(self._fd, self._head)
 
     def look_after(self) -> None:
-        """Begins a new part if it is time for one; to be called between lines."""
+        """Starts a new part if the current part is large or old enough. Call it only between lines."""
         size = self.sizes[self.live]
         is_old = self._keeps and size > len(self._head) and time.monotonic() - self._begun_s >= PART_S
         if size >= PART_BYTES or is_old:
@@ -114,7 +115,7 @@ class Spool:
         """Opens a part for reading. Returns the descriptor and the path.
 
         Raises:
-            InputError: it is gone, or cannot be read.
+            InputError: the part is missing, or cannot be read.
         """
         for folder in (self.work, self.path):  # a part moves in this direction only
             path = self._path_of(folder, number)
@@ -123,12 +124,12 @@ class Spool:
         raise InputError(f"a spool segment is missing: {shown(path)}: restore it, or start with a new state and output")
 
     def release(self, number: int) -> None:
-        """Removes the parts before one, unless the spool keeps them: nobody will read them again."""
+        """Deletes the parts before ``number``, which will not be read again, unless the spool retains its parts."""
         if not self._keeps:
-            for one in [one for one in tuple(self.sizes) if one < min(number, self.live)]:
+            for part in [part for part in tuple(self.sizes) if part < min(number, self.live)]:
                 with writing(self.path), contextlib.suppress(FileNotFoundError):
-                    os.unlink(self._path_of(self.path, one))
-                self.sizes.pop(one, None)  # another thread may have been faster
+                    os.unlink(self._path_of(self.path, part))
+                self.sizes.pop(part, None)  # another thread may have been faster
 
     def clear(self) -> None:
         """Removes all lines, unless the spool keeps them."""
@@ -139,13 +140,13 @@ class Spool:
             self.cut()
 
     def sync(self) -> None:
-        """Makes durable what was appended."""
+        """Makes the appended lines durable."""
         with self._closing:
             if self._fd >= 0:
                 os.fdatasync(self._fd)
 
     def close(self) -> None:
-        """Completes the last part and lets others have the spool."""
+        """Completes the last part, and releases the spool's lock."""
         if self._fd < 0:
             return
         with self._closing:
@@ -157,7 +158,7 @@ class Spool:
         os.close(self._lock)
 
     def _continue(self, number: int) -> None:
-        """Makes a part the one to which lines are appended; it may be there already."""
+        """Opens or creates a part, and makes it the part to which lines are appended."""
         fd = open_apart(self._path_of(self.work, number), os.O_RDWR | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW)
         try:
             size = _make_whole(fd, self._head)
@@ -174,23 +175,26 @@ class Spool:
         self.live = number
 
     def _publish(self, number: int) -> None:
+        """Durably moves a complete part from the work directory to the spool's directory."""
         os.rename(self._path_of(self.work, number), self._path_of(self.path, number))
         sync_file(self.path)
 
     def _find(self) -> dict[int, int]:
-        """Returns the sizes of the complete parts, among them those that a process left that died meanwhile."""
+        """Publishes complete parts that a crashed process left behind, and returns the size of each complete part."""
         for number in self._numbers(self.work)[:-1]:
             self._publish(number)
         return {number: os.path.getsize(self._path_of(self.path, number)) for number in self._numbers(self.path)}
 
     def _numbers(self, folder: bytes) -> list[int]:
-        found = [re.fullmatch(rb"part-(\d{12})\." + self._ending, name) for name in os.listdir(folder)]
-        return sorted([int(match[1]) for match in found if match])
+        """Returns the sorted numbers of the parts in a directory."""
+        matches = [re.fullmatch(rb"part-(\d{12})\." + self._ending, name) for name in os.listdir(folder)]
+        return sorted([int(match[1]) for match in matches if match])
 
     def _path_of(self, folder: bytes, number: int) -> bytes:
         return os.path.join(folder, b"part-%012d.%s" % (number, self._ending))
 
     def _check(self) -> None:
+        """Raises OutputExistsError unless the directory is empty or a spool, and only this user can write to it."""
         names = list_names(self.path)
         if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
             raise OutputExistsError(f"not a spool: {shown(self.path)}: choose an empty or new directory")
@@ -215,7 +219,7 @@ class Spool:
 
 
 def _make_whole(fd: int, head: bytes) -> int:
-    """Cuts off what stands behind the last whole line, and sees to the head. Returns the size of the part."""
+    """Truncates a part after its last whole line, and writes its header if that is missing. Returns its size."""
     size = os.fstat(fd).st_size
     end = 0
     for start in range(max(0, size - 1) // _PIECE * _PIECE, -1, -_PIECE):

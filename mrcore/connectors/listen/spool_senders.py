@@ -1,8 +1,8 @@
-"""How many lines of each sender are in a spool, so that a sender can go on where the spool ends.
+"""Tracks how many lines of each sender are in a spool, so that a sender can resume where the spool ends.
 
-docs/reference/formats/spool.md has the grammar of the file. Each write of a sender's lines is noted before it happens.
-So after the end of a process, the size of the part says how much of the last write took place, and every line counts
-once.
+docs/reference/formats/spool.md has the grammar of the file. It is a write-ahead log: each append of a sender's lines is
+logged before it happens. So after a crash, the size of the part shows how much of the last append took place, and every
+line counts exactly once.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ from mrcore.storage.filesystem.files import open_apart, reading, write_atomicall
 from mrcore.storage.inputs.remote_files import count_byte
 
 SENDERS_MAX = 10_000
-"""Senders that a spool remembers."""
-_FILE_BYTES = 4 << 20  # a larger file is written anew
+"""The maximum number of senders that a spool tracks."""
+_FILE_BYTES = 4 << 20  # a larger file is compacted
 _HEAD = b"mrcore-senders 1\n"
 
 
 class Senders:
-    """The file with the senders of an open spool.
+    """The write-ahead log of each sender's line count in an open spool.
 
     Attributes:
-        lines: by the name of the sender, how many lines it need not send again.
+        lines: the number of lines that each sender need not send again, by its name.
 
     Raises:
-        CorruptionError: the file is damaged.
+        CorruptionError: the file is corrupt.
     """
 
     def __init__(self, spool: Spool) -> None:
@@ -39,33 +39,34 @@ class Senders:
         self._write_anew()
 
     def note(self, sender: str, lines: int, size: int) -> None:
-        """Notes what will be appended to the spool next: all of it, or as much as there is room for.
+        """Logs the lines that will be appended to the spool next. A full disk may cut that append short.
 
         Args:
-            lines, size: number of the lines and their bytes; without bytes, these are lines that are left out.
+            lines: the number of lines.
+            size: their size in bytes, or 0 if the lines are dropped.
 
         Raises:
-            DiskFullError: there is no room for the note.
+            DiskFullError: there is no free space for the log entry.
         """
         if self._size > _FILE_BYTES:
             self._write_anew()
-        before = self.lines.get(sender, 0)
+        previous_count = self.lines.get(sender, 0)
         live = self._spool.live
-        note = f"{sender} {before} {lines} {live} {self._spool.sizes[live]} {size}\n".encode()
+        entry = f"{sender} {previous_count} {lines} {live} {self._spool.sizes[live]} {size}\n".encode()
         with writing(self._path):
             written = 0
             try:
-                written = os.write(self._fd, note)
+                written = os.write(self._fd, entry)
             finally:
-                if written < len(note):
+                if written < len(entry):
                     os.ftruncate(self._fd, self._size)
-            if written < len(note):
+            if written < len(entry):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        self._size += len(note)
-        self.lines[sender] = before + lines
+        self._size += len(entry)
+        self.lines[sender] = previous_count + lines
 
     def sync(self) -> None:
-        """Makes the notes durable."""
+        """Makes the log durable."""
         os.fdatasync(self._fd)
 
     def close(self) -> None:
@@ -73,6 +74,7 @@ class Senders:
         os.close(self._fd)
 
     def _write_anew(self) -> None:
+        """Atomically rewrites the log with one entry per sender, and reopens it for appending."""
         text = _HEAD + b"".join([f"{sender} {lines} 0 0 0 0\n".encode() for sender, lines in self.lines.items()])
         with writing(self._path):
             write_atomically(self._path, text)
@@ -83,6 +85,7 @@ class Senders:
         self._size = len(text)
 
     def _read(self) -> dict[str, int]:
+        """Reads the log, and returns the number of accepted lines of each sender."""
         with reading(self._path):
             try:
                 with open(self._path, "rb", opener=open_apart) as file:
@@ -91,23 +94,27 @@ class Senders:
                 return {}
         if not text.startswith(_HEAD):
             raise CorruptionError(f"invalid sender file: {shown(self._path)}: remove it, and all senders start over")
-        last: dict[str, list[int]] = {}
-        for number, note in enumerate(text.split(b"\n")[1:-1], 2):  # nothing followed a note that is cut off
-            sender, *numbers = note.decode("ascii", "replace").split(" ")
-            if len(numbers) != 5 or not all(one.isdecimal() for one in numbers):
+        last_entries: dict[str, list[int]] = {}
+        for number, entry in enumerate(text.split(b"\n")[1:-1], 2):  # skip a torn last entry: its append never started
+            sender, *numbers = entry.decode("ascii", "replace").split(" ")
+            if len(numbers) != 5 or not all(field.isdecimal() for field in numbers):
                 where = f"{shown(self._path)}, line {number}"
-                raise CorruptionError(f"damaged: {where}: remove the file, and all senders start over")
-            last[sender] = [int(one) for one in numbers]
-        return {sender: before + self._arrived(*note) for sender, (before, *note) in last.items()}
+                raise CorruptionError(
+                    f"the spool's sender file is damaged: {where}: remove the file, and all senders start over"
+                )
+            last_entries[sender] = [int(field) for field in numbers]
+        return {
+            sender: previous_count + self._arrived(*entry) for sender, (previous_count, *entry) in last_entries.items()
+        }
 
     def _arrived(self, lines: int, part: int, offset: int, size: int) -> int:
-        """Returns how many of the lines in a note are in the spool."""
-        there = self._spool.sizes.get(part)
-        if there is None or there >= offset + size:  # a part that is gone was complete
+        """Returns how many lines of a logged append actually reached the spool."""
+        part_size = self._spool.sizes.get(part)
+        if part_size is None or part_size >= offset + size:  # a part that is gone was complete
             return lines
         fd, path = self._spool.open(part)
         try:
             with reading(path):
-                return count_byte(fd, b"\n", offset, max(offset, there))
+                return count_byte(fd, b"\n", offset, max(offset, part_size))
         finally:
             os.close(fd)

@@ -19,14 +19,15 @@ if TYPE_CHECKING:
 
 
 class SpooledLines:
-    """The partition; see :class:`mrcore.connectors.files.growing.Growing`.
+    """Reads a spool as one partition; see :class:`mrcore.connectors.files.growing.Growing`.
 
-    A position names a part by its number, so that a spool may be copied to another disk.
+    A position identifies a part by its number rather than its inode, so that a spool may be copied to another disk.
 
     Attributes:
-        name: the path of the spool as text.
-        fd, path: of the present part.
-        ended: where an earlier run has found the end; None: it has not. What was appended since begins there.
+        name: the path of the spool as a string.
+        fd, path: the descriptor and the path of the current part.
+        ended: the position at which the partition ended in an earlier run, or None. Lines appended since then start
+            there.
     """
 
     def __init__(self, spool: Spool, ended: Position | None) -> None:
@@ -41,7 +42,7 @@ class SpooledLines:
         self._number = 0
         self._is_last = False
         self.ended = ended
-        # bytes of earlier parts, and the offset of the last read
+        # The total size of the earlier parts, and the offset of the last read.
         self._before = 0
         self._offset = 0
 
@@ -54,13 +55,13 @@ class SpooledLines:
         """Opens the part of a position, and returns its offset.
 
         Raises:
-            InputError: what comes behind the position is gone.
+            InputError: the part is missing, or differs from the data that was read.
         """
         position = position or self.ended
         self.ended = None
         number = min(self._spool.sizes) if position is None else position.file.inode
         self._take(number)
-        self._before = sum([size for one, size in self._spool.sizes.items() if one < number])
+        self._before = sum([size for part, size in self._spool.sizes.items() if part < number])
         if position is None:
             return 0
         if self._check(position.offset) != (position.check, position.checked):
@@ -76,34 +77,34 @@ class SpooledLines:
         return 0
 
     def read_into(self, buffer: Buffer, offset: int) -> int:
-        """Reads from the present part; returns how many bytes."""
+        """Reads from the current part, and returns the number of bytes."""
         self._offset = offset
         with reading(self.path):
             return os.preadv(self.fd, [buffer], offset)
 
     def position(self, offset: int) -> Position:
-        """Returns the position at an offset of the present part; after the end of all, that of the end."""
+        """Returns the position at an offset of the current part, or the end position if the partition has ended."""
         if self.ended is not None:
             return self.ended
         return Position(FileId(0, self._number, 0, 0, 0), b"", offset, *self._check(offset), 0)
 
     def offset_of(self, position: Position) -> int:
-        """Returns the offset of a position in the present part; -1: it is in another one."""
+        """Returns the offset of a position in the current part, or -1 if it is in another part."""
         return position.offset if position.file.inode == self._number else -1
 
     def end_at(self, position: Position | None) -> None:
-        """Ends where an earlier run has found the end, which is when senders were told to stop."""
+        """Ends the partition at the position where an earlier run stopped accepting lines."""
         self.ended = position
         self.close()
 
     def end(self, offset: int, now_s: float, tail: int = 0) -> End:
-        """Says whether more may come behind an offset, and goes on to the next part if there is one."""
-        is_complete = self._number < self._spool.live  # asked first, because then nothing is appended any more
+        """Handles end of file at an offset, and returns how to proceed. Switches to the next part if there is one."""
+        is_complete = self._number < self._spool.live  # check this first: only a complete part has its final size
         if offset != self._spool.sizes[self._number]:
             return End.WAIT
         if is_complete:
             self._before += offset
-            self._take(min([one for one in tuple(self._spool.sizes) if one > self._number]))
+            self._take(min([part for part in tuple(self._spool.sizes) if part > self._number]))
             return End.NEXT
         if not self._is_last:
             return End.WAIT
@@ -111,11 +112,11 @@ class SpooledLines:
         return End.FINISHED
 
     def finish(self) -> None:
-        """Says that nothing will be appended any more."""
+        """Records that no more lines will be appended."""
         self._is_last = True
 
     def close(self) -> None:
-        """Closes the present part."""
+        """Closes the current part."""
         if self.fd >= 0:
             os.close(self.fd)
             self.fd = -1
@@ -127,8 +128,8 @@ class SpooledLines:
         self._offset = 0
 
     def _check(self, offset: int) -> tuple[int, int]:
-        """Returns a checksum of the bytes before an offset, and how many they are."""
+        """Returns the checksum of up to ``HEAD_BYTES`` bytes before an offset, and the number of bytes hashed."""
         size = min(offset, HEAD_BYTES)
         with reading(self.path):
-            before = os.pread(self.fd, size, offset - size)
-        return xxh3_64_intdigest(before), len(before)
+            data = os.pread(self.fd, size, offset - size)
+        return xxh3_64_intdigest(data), len(data)

@@ -1,4 +1,4 @@
-"""Lists the partitions of a source of messages for a stream: new ones, their ends, and logs that were replaced."""
+"""Lists a message source's partitions for a stream, to detect new partitions, end offsets and recreated logs."""
 
 from __future__ import annotations
 
@@ -23,20 +23,20 @@ if TYPE_CHECKING:
 
 PARTITIONS_PER_SKIP = 32
 SKIPS_MAX = 4
-"""How many listings in a row are left out while all partitions are silent."""
+"""The maximum number of consecutive listings to skip while all partitions are idle."""
 LIST_S = 1.0
 CLOSE_S = 3.0
-"""How long a stream that ends waits for a call to the source that is under way."""
+"""How long a closing stream waits for a call to the source that is in progress."""
 
 
 class Listed(NamedTuple):
-    """The handle of a partition, and the message that says what has changed.
+    """The handle with which a worker opens a partition. It is sent again when the partition changes.
 
     Attributes:
-        url: its name in the journal.
-        partition: ``start`` is where to begin, unless the journal knows better.
-        drain_end: nothing from this offset on is read; None: the stream is not drained.
-        skips_gaps: whether to go on behind messages that are gone.
+        url: the partition's name in the journal.
+        partition: the listed partition. Reading begins at its ``start``, unless the journal has a position.
+        drain_end: the offset at which reading stops, or None if the stream is not draining.
+        skips_gaps: whether to continue after messages that have disappeared.
     """
 
     url: str
@@ -46,35 +46,35 @@ class Listed(NamedTuple):
 
 
 class Outage(NamedTuple):
-    """A worker's note: it waits for a server, and this is the error; empty: it no longer waits."""
+    """A worker's report that it is waiting for a server. An empty ``error`` means that the outage is over."""
 
     error: str
 
 
 class Jumped(NamedTuple):
-    """A worker's note: it has gone on behind a gap."""
+    """A worker's report that it has skipped messages that no longer exist."""
 
 
 def list_partitions(source: StreamSource) -> dict[str, SourcePartition]:
     """Returns the partitions of a source by their URLs.
 
     Raises:
-        MrcoreError: it has failed, or has broken its contract.
+        MrcoreError: the source failed, or returned an invalid partition.
     """
-    found: dict[str, SourcePartition] = {}
+    partitions: dict[str, SourcePartition] = {}
     for partition in call_source(source, "partitions", lambda: list(source.partitions())):
-        is_sound = isinstance(partition, SourcePartition) and isinstance(partition.name, str) and partition.name
-        if not is_sound or not partition.first <= partition.end or source.prefix + partition.name in found:
+        is_valid = isinstance(partition, SourcePartition) and isinstance(partition.name, str) and partition.name
+        if not is_valid or not partition.first <= partition.end or source.prefix + partition.name in partitions:
             raise UsageError(
                 f"{type(source).__name__}.partitions() returned {partition!r}: return a mr.SourcePartition for each, "
                 "with a name of its own and first <= end"
             )
-        found[source.prefix + partition.name] = partition
-    return found
+        partitions[source.prefix + partition.name] = partition
+    return partitions
 
 
 def call_source(source: object, method: str, call: Callable[[], Any]) -> Any:
-    """Returns the result of a call to a source or its reader, whose exceptions become errors of ours."""
+    """Returns the result of a call to a source or its reader, wrapping foreign exceptions in UserCodeError."""
     try:
         return call()
     except (MrcoreError, MemoryError):
@@ -84,19 +84,21 @@ def call_source(source: object, method: str, call: Callable[[], Any]) -> Any:
 
 
 def failure_of(source: object, method: str, error: Exception) -> UserCodeError:
-    """Returns our error for an exception of a source or its reader."""
+    """Returns a UserCodeError, with the traceback, for an exception from a source or its reader."""
     import traceback
 
     failure = UserCodeError(
-        f"{type(error).__name__}: {error}: in {type(source).__name__}.{method}(): mend it, or raise mr.Unavailable "
-        "there to have the call repeated"
+        f"{type(error).__name__}: {error}: in {type(source).__name__}.{method}(): fix the method, or raise "
+        "mr.Unavailable there to have the call retried"
     )
     failure.user_traceback = "".join(traceback.format_exception(error))
     return failure
 
 
 class MessageEnumerator(PartitionEnumerator):
-    """See :class:`mrcore.connectors.partitions.PartitionEnumerator`. A thread makes its repeated calls to the source.
+    """Discovers the partitions of a message source, which a background thread lists periodically.
+
+    See :class:`mrcore.connectors.partitions.PartitionEnumerator`.
 
     Raises:
         MrcoreError: the partitions cannot be listed.
@@ -108,15 +110,15 @@ class MessageEnumerator(PartitionEnumerator):
         self._outages = place.outages
         self._skips_gaps = place.on_gap == "skip"
         self._calling = threading.Lock()  # the source gets one call at a time
-        self._senders: dict[str, Callable[[Listed], None]] = {}  # of the partitions that workers have
-        self._log_ids: dict[str, str] = {}  # as workers know them
-        self._starts: dict[str, int] = {}  # of those that look() has returned
+        self._senders: dict[str, Callable[[Listed], None]] = {}  # for each assigned partition: sends to its worker
+        self._log_ids: dict[str, str] = {}  # the log IDs last sent to the workers
+        self._starts: dict[str, int] = {}  # the start offset of each discovered partition
         self._drain_ends: dict[str, int] | None = None
-        self._skips_left = 0  # how many refreshes need no offsets
+        self._skips_left = 0  # how many more refreshes may skip listing the offsets
         self._has_looked = False
         self._has_jumped = False
         self._failure: BaseException | None = None
-        self._unsent: dict[str, int] | None = None  # offsets of the last checkpoint
+        self._unsent: dict[str, int] | None = None  # checkpointed offsets not yet reported to the source
         self._is_closed = threading.Event()
         try:
             patience_s = FIRST_CONTACT_S if place.is_first_start else float("inf")
@@ -134,7 +136,10 @@ class MessageEnumerator(PartitionEnumerator):
             return list_partitions(self._source)
 
     def _refresh(self) -> None:
-        """Lists the partitions. Offsets of many silent ones cost much, so between listings Kafka gives only IDs."""
+        """Refreshes the list of partitions.
+
+        Listing the offsets of many idle partitions is expensive, so for Kafka some refreshes only compare topic IDs.
+        """
         if self._skips_left and hasattr(self._source, "topic_ids_by_partition"):
             self._skips_left -= 1
             with self._calling:
@@ -146,6 +151,7 @@ class MessageEnumerator(PartitionEnumerator):
         self._listed = listed
 
     def _keep_listing(self) -> None:
+        """Refreshes the partitions and reports checkpointed offsets until closed. Saves a fatal error for ``check``."""
         try:
             while not self._is_closed.wait(LIST_S):
                 try:
@@ -160,6 +166,7 @@ class MessageEnumerator(PartitionEnumerator):
             self._failure = error
 
     def _tell_offsets(self) -> None:
+        """Passes the offsets of the last checkpoint to the source, unless it already has them."""
         with self._calling:
             offsets = self._unsent
             if offsets is not None:
@@ -176,20 +183,22 @@ class MessageEnumerator(PartitionEnumerator):
         return self._listed is not self._looked_at
 
     def look(self, now_s: float) -> Sequence[str]:
+        """Returns the URLs of new partitions, and notifies the workers of partitions whose log was recreated."""
         listed = self._listed
         self._looked_at = listed
         for url, log_id in self._log_ids.items():
             if self._find(url, listed).log_id != log_id:
                 self._senders[url](self._handle(url, listed))
-        # Only the partitions with which an input begins start late. Else messages would be skipped silently.
+        # The configured start applies only to an input's initial partitions. Later partitions are read from their first
+        # offset, because otherwise messages would be skipped silently.
         inputs = () if self._has_looked else self._source.inputs
-        new_inputs = [one for one in inputs if not any(is_below(url, [one]) for url in self._senders)]
-        new = [url for url in listed if url not in self._senders and url not in self._starts]
-        for url in new:
-            begun = self._first_listed.get(url) if is_below(url, new_inputs) else None
-            self._starts[url] = listed[url].first if begun is None or begun.start is None else begun.start
+        new_inputs = [input_url for input_url in inputs if not any(is_below(url, [input_url]) for url in self._senders)]
+        new_urls = [url for url in listed if url not in self._senders and url not in self._starts]
+        for url in new_urls:
+            initial = self._first_listed.get(url) if is_below(url, new_inputs) else None
+            self._starts[url] = listed[url].first if initial is None or initial.start is None else initial.start
         self._has_looked = True
-        return new
+        return new_urls
 
     def _find(self, url: str, listed: dict[str, SourcePartition]) -> SourcePartition:
         if url not in listed:
@@ -206,6 +215,7 @@ class MessageEnumerator(PartitionEnumerator):
         return handle
 
     def _handle(self, url: str, listed: dict[str, SourcePartition]) -> Listed:
+        """Returns the handle that describes a partition to its worker, and remembers the log ID sent in it."""
         partition = self._find(url, listed)._replace(start=self._starts.get(url))
         self._log_ids[url] = partition.log_id
         drain_end = None if self._drain_ends is None else self._drain_ends.get(url, partition.first)
@@ -255,13 +265,14 @@ class MessageEnumerator(PartitionEnumerator):
             if (position := offset_position(encoded)) is None:
                 continue
             start = position.start
-            if (now := self._listed.get(url)) is not None and now.log_id == position.log_id:
-                start = max(start, now.first)  # like files that were deleted, expired messages are not part of a cut
+            if (partition := self._listed.get(url)) is not None and partition.log_id == position.log_id:
+                # Like files that were deleted, expired messages are not part of a cut.
+                start = max(start, partition.first)
             name = url.removeprefix(self._source.prefix)
             ranges.append(MessageRange(0, name, position.log_id, min(start, position.offset), position.offset))
         keys = {(xxh3_64_intdigest(url.encode()), 0) for url, _ in positions}
-        dated = tuple([rows for rows in future if rows.file in keys])
-        return Cut(epoch, (), future=dated, messages=(SourceRanges(tuple(self._source.inputs), tuple(ranges)),))
+        future_rows = tuple([rows for rows in future if rows.file in keys])
+        return Cut(epoch, (), future=future_rows, messages=(SourceRanges(tuple(self._source.inputs), tuple(ranges)),))
 
     def release(self, snapshot: Snapshot) -> None:
         self.forget(snapshot.partitions)
@@ -278,12 +289,13 @@ class MessageEnumerator(PartitionEnumerator):
         self._hang_up()
 
     def _hang_up(self) -> None:
-        if self._thread.is_alive():  # the source does not answer
+        """Reports the last offsets to the source and closes it, unless the listing thread is still blocked in it."""
+        if self._thread.is_alive():  # the source is not responding
             return
         try:
             if self._name not in self._outages.current:
                 self._tell_offsets()
         except MrcoreError as error:  # the stream's own offsets are safe
-            note(f"the last offsets were not told to {self._name}: {error}")
+            note(f"could not report the last offsets to {self._name}: {error}")
         finally:
             self._source.close()

@@ -1,4 +1,4 @@
-"""Fixes the offsets that a batch job reads of its sources of messages, once for all its stages and tasks."""
+"""Pins the offset ranges that a batch job reads from its message sources, once for all its stages and tasks."""
 
 from __future__ import annotations
 
@@ -40,11 +40,11 @@ SAMPLE_MEMORY = 4 << 20
 
 
 class JobRanges:
-    """The ranges of one job.
+    """The offset ranges that one batch job reads.
 
     Args:
-        earlier: those of an interrupted run that this one resumes. They stay valid while their logs only grow.
-        is_for_job: else the user is told nothing.
+        earlier: the ranges of an interrupted run that this job resumes. They stay valid while their logs only grow.
+        is_for_job: whether the ranges are for an actual job. If not, no notices are shown to the user.
 
     Attributes:
         fixed: the ranges of each source, by its number.
@@ -62,7 +62,8 @@ class JobRanges:
         """Returns an input for each partition of a source.
 
         Args:
-            cut: of a stream, encoded, which has the ranges; empty: they end where the partitions do now.
+            cut: the encoded source offsets of a stream, which define the ranges. If empty, the ranges end at the
+                current ends of the partitions.
 
         Raises:
             MrcoreError: the source cannot be read.
@@ -80,10 +81,10 @@ class JobRanges:
             self._keys.append((messages, cut))
             self._sources.append(source)
         ranges = self.fixed[self._keys.index((messages, cut))].ranges
-        return [Input((messages.source.prefix + one.name).encode(), one.size, True, messages=one) for one in ranges]
+        return [Input((messages.source.prefix + span.name).encode(), span.size, True, messages=span) for span in ranges]
 
     def for_tasks(self) -> list[JobSource]:
-        """Returns what tasks need of each source."""
+        """Returns the reader and the message format that tasks need for each source."""
         pairs = zip(self._sources, self._formats, strict=True)
         return [JobSource(RangeReader(source, outages.BATCH_S), message_format) for source, message_format in pairs]
 
@@ -91,23 +92,28 @@ class JobRanges:
         """Checks that no log was replaced during the job. A reader does not notice that if the new log is long enough.
 
         Args:
-            waits: for the end of an outage; else nothing is checked during one.
+            waits: whether to wait for the end of an outage. If not, an unavailable source is not checked.
 
         Raises:
-            InputError: one was, or its server does not answer.
+            InputError: a log was replaced, or its server does not respond.
         """
-        for source, fixed in zip(self._sources, self.fixed, strict=True):
-            filled = {source.prefix + one.name: one for one in fixed.ranges if one.size}
-            if not filled:
+        for source, source_ranges in zip(self._sources, self.fixed, strict=True):
+            non_empty = {source.prefix + span.name: span for span in source_ranges.ranges if span.size}
+            if not non_empty:
                 continue
-            url = next(iter(filled))
-            listing = functools.partial(listed_again, source, filled[url], url)
+            url = next(iter(non_empty))
+            listing = functools.partial(listed_again, source, non_empty[url], url)
             with contextlib.closing(source), contextlib.suppress(Unavailable):
                 listed = _patiently(source, listing) if waits else listing()
-                for url, one in filled.items():
-                    check_log(one, url, listed)
+                for url, span in non_empty.items():
+                    check_log(span, url, listed)
 
     def _fix(self, messages: MessageInput, cut: bytes) -> SourceRanges:
+        """Returns the offset ranges to read from a source, with a sample of its messages.
+
+        The ranges come from a stream's offsets if ``cut`` is given, else from the interrupted run if they are still
+        valid, and otherwise from the current partitions.
+        """
         source = messages.source
         number = len(self.fixed)
         inputs = tuple(source.inputs)
@@ -117,25 +123,30 @@ class JobRanges:
         if cut:
             from mrcore.connectors.files.cut import Cut
 
-            (read,) = Cut.decode(cut).messages
-            ranges = _ranges_of_cut(number, source, read, listed)
-        elif earlier is not None and all(_is_kept(one, listed.get(source.prefix + one.name)) for one in earlier.ranges):
-            ends = {one.name: one.end for one in earlier.ranges}
-            if any(one.end > ends.get(one.name, one.first) for one in listed.values()):
+            (cut_ranges,) = Cut.decode(cut).messages
+            ranges = _ranges_of_cut(number, source, cut_ranges, listed)
+        elif earlier is not None and all(
+            _is_kept(span, listed.get(source.prefix + span.name)) for span in earlier.ranges
+        ):
+            ends = {span.name: span.end for span in earlier.ranges}
+            if any(partition.end > ends.get(partition.name, partition.first) for partition in listed.values()):
                 self._tell(f"{_name_of(source)} has grown: the job reads only the offsets that it began with")
             return earlier
         else:
             ranges = self._present_ranges(number, source, listed)
-        if earlier is not None and [replace(one, offset_bytes=1) for one in earlier.ranges] == ranges:
+        if earlier is not None and [replace(span, offset_bytes=1) for span in earlier.ranges] == ranges:
             return earlier
         offset_bytes, sample = _sample(source, ranges)
-        sized = tuple([replace(one, offset_bytes=offset_bytes) for one in ranges])
+        sized_ranges = tuple([replace(span, offset_bytes=offset_bytes) for span in ranges])
         if cut:
-            return SourceRanges(inputs, sized, tuple(sample), read.schemas)
+            return SourceRanges(inputs, sized_ranges, tuple(sample), cut_ranges.schemas)
         rules = _patiently(source, lambda: messages.rules_at_start(outages.Outages(0)))
-        return SourceRanges(inputs, sized, tuple(sample), rules.schemas if rules.resolution == "inferred" else None)
+        return SourceRanges(
+            inputs, sized_ranges, tuple(sample), rules.schemas if rules.resolution == "inferred" else None
+        )
 
     def _present_ranges(self, number: int, source: StreamSource, listed: Listing) -> list[MessageRange]:
+        """Returns the current offset range of each partition, which ends before any open transaction."""
         stable_ends = _patiently(source, lambda: call_source(source, "stable_ends", source.stable_ends))
         ranges = []
         for url, partition in listed.items():
@@ -159,7 +170,7 @@ def _name_of(source: StreamSource) -> str:
 
 
 def _patiently(source: StreamSource, call: Callable[[], T]) -> T:
-    """Returns the result of a call, which is repeated during an outage."""
+    """Returns the result of a call, retrying during an outage up to the time limit for batch jobs."""
     try:
         return outages.Outages(outages.BATCH_S).retry(_name_of(source), call)
     except Unavailable as error:
@@ -167,37 +178,39 @@ def _patiently(source: StreamSource, call: Callable[[], T]) -> T:
 
 
 def _start_of(partition: SourcePartition) -> int:
+    """Returns the offset at which a job starts reading a partition, clamped to the offsets that exist."""
     return partition.first if partition.start is None else min(max(partition.start, partition.first), partition.end)
 
 
-def _is_kept(earlier: MessageRange, now: SourcePartition | None) -> bool:
+def _is_kept(earlier: MessageRange, partition: SourcePartition | None) -> bool:
     """Whether a resumed job can keep a range. Its first messages may have expired, as their tasks may be done."""
-    if now is None or now.log_id != earlier.log_id or now.end < earlier.end:
+    if partition is None or partition.log_id != earlier.log_id or partition.end < earlier.end:
         return False
-    return _start_of(now) == max(earlier.start, now.first)
+    return _start_of(partition) == max(earlier.start, partition.first)
 
 
-def _ranges_of_cut(number: int, source: StreamSource, read: SourceRanges, listed: Listing) -> list[MessageRange]:
-    ranges = {source.prefix + one.name: replace(one, source=number) for one in read.ranges}
-    for url, one in ranges.items():
-        if one.size:
-            check_log(one, url, listed)
-    order = {url: at for at, url in enumerate(listed)}
+def _ranges_of_cut(number: int, source: StreamSource, cut_ranges: SourceRanges, listed: Listing) -> list[MessageRange]:
+    """Returns the ranges that a stream had read, in listing order. Raises InputError if a log was replaced."""
+    ranges = {source.prefix + span.name: replace(span, source=number) for span in cut_ranges.ranges}
+    for url, span in ranges.items():
+        if span.size:
+            check_log(span, url, listed)
+    order = {url: index for index, url in enumerate(listed)}
     return [ranges[url] for url in sorted(ranges, key=lambda url: (order.get(url, -1), url))]
 
 
 def _sample(source: StreamSource, ranges: Sequence[MessageRange]) -> tuple[int, list[bytes]]:
-    """Returns about how many bytes an offset has, and some values. Both depend on the messages alone."""
+    """Returns the estimated bytes per offset, and a sample of values. Both depend only on the messages."""
     reader = RangeReader(source, outages.BATCH_S)
     check = stop_checks.get(threading.get_ident(), lambda: None)
     values: list[bytes] = []
     total_bytes = 0
     total_offsets = 0
-    for whole, start in _places(ranges):
+    for span, start in _places(ranges):
         size = 0
         count = 0
-        end = whole.end
-        with contextlib.closing(reader.read(whole, range(start, whole.end), SAMPLE_MEMORY, check)) as batches:
+        end = span.end
+        with contextlib.closing(reader.read(span, range(start, span.end), SAMPLE_MEMORY, check)) as batches:
             pairs = (pair for batch in batches for pair in zip(batch.offsets, batch.values, strict=True))
             for offset, value in pairs:
                 size += len(value or b"") + 1
@@ -213,13 +226,18 @@ def _sample(source: StreamSource, ranges: Sequence[MessageRange]) -> tuple[int, 
 
 
 def _places(ranges: Sequence[MessageRange]) -> list[tuple[MessageRange, int]]:
-    """Returns offsets that are spread evenly over all ranges. Each costs a connection, so a small input gets one."""
-    total = sum([one.end - one.start for one in ranges])
+    """Returns the offsets to sample at, spread evenly over all ranges, each with its range.
+
+    Each offset costs a connection, so a small input gets only one.
+    """
+    total = sum([span.end - span.start for span in ranges])
     count = min(SAMPLE_PLACES, -(-total // (100 * PLACE_MESSAGES)))
-    places = []
-    before = 0
-    for one in ranges:
-        wanted = [total * place // count - before for place in range(count)]
-        places += [(one, one.start + at) for at in wanted if 0 <= at < one.end - one.start]
-        before += one.end - one.start
-    return places
+    sample_points = []
+    preceding_count = 0
+    for span in ranges:
+        relative_offsets = [total * index // count - preceding_count for index in range(count)]
+        sample_points += [
+            (span, span.start + offset) for offset in relative_offsets if 0 <= offset < span.end - span.start
+        ]
+        preceding_count += span.end - span.start
+    return sample_points

@@ -1,4 +1,4 @@
-"""A source of messages with their format, as a plan carries it, and a sample of its messages."""
+"""A message source with its format, as stored in a plan, and the sampling of its messages."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _READER_MEMORY = 16 << 20
 
 
 class MessageInput:
-    """What one call of a reader has named. Plans tell two of these apart by their identity."""
+    """The source and message format from one call such as ``read_kafka()``. Plans compare instances by identity."""
 
     def __init__(self, source: StreamSource, message_format: MessageFormat) -> None:
         self.source = source
@@ -37,11 +37,14 @@ class MessageInput:
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
         rules = state["format"].rules
-        if isinstance(rules, tuple):  # a service's bundle of mrcore 0.11.0, which had only the metadata there
+        if isinstance(rules, tuple):  # pickled by mrcore 0.11.0 in a service's bundle: only the metadata columns
             self.format = self.format._replace(rules=MessageRules(rules))
 
     def known_schemas(self, outages: Outages) -> tuple[tuple[str, ...], ...]:
-        """Returns the Avro schemas of its subjects and of a sample. Raises InputError if there are none."""
+        """Returns the Avro schemas of the source's subjects and sampled messages.
+
+        Raises InputError if there are none.
+        """
         name = ", ".join(self.source.inputs)
         decoder: Any = self.format.decode
         values = sample_of(self.source)
@@ -49,7 +52,7 @@ class MessageInput:
         return tuple(dict.fromkeys([schema.texts for schema in schemas]))
 
     def rules_at_start(self, outages: Outages) -> MessageRules:
-        """Returns the rules with the reader's schemas of Avro, which a table with stated columns has not fetched."""
+        """Returns the message rules, after fetching the Avro reader's schemas if explicit columns skipped that step."""
         rules = self.format.rules
         if rules.resolution == "inferred" and not rules.schemas:
             # A topic may still be empty, and a login may only read schemas by ID. Reading reports any other cause.
@@ -59,53 +62,54 @@ class MessageInput:
 
 
 def sample_of(source: StreamSource) -> list[bytes]:
-    """Returns the values of some messages: where a new stream would begin, or else the newest ones.
+    """Returns a sample of message values, from where a new stream would start or else from the newest messages.
 
     Raises:
         MrcoreError: the source cannot be read.
     """
     with contextlib.closing(source):
         listed = Outages(FIRST_CONTACT_S).retry(", ".join(source.inputs), lambda: list_partitions(source))
-        filled = [one for one in listed.values() if one.end > one.first]
-        chosen = filled[:: -(-len(filled) // SAMPLE_PARTITIONS) or 1]
-        if not chosen:
+        non_empty = [partition for partition in listed.values() if partition.end > partition.first]
+        sampled_partitions = non_empty[:: -(-len(non_empty) // SAMPLE_PARTITIONS) or 1]
+        if not sampled_partitions:
             return []
         reader = call_source(source, "open_reader", lambda: source.open_reader(_READER_MEMORY))
         with contextlib.closing(reader):
-            values: list[bytes] = call_source(reader, "read", lambda: _sample(reader, chosen))
+            values: list[bytes] = call_source(reader, "read", lambda: _sample(reader, sampled_partitions))
             return values
 
 
 def _sample(reader: SourceReader, partitions: list[SourcePartition]) -> list[bytes]:
+    """Reads an equal share of sample values from each partition, within limits on count, size and time."""
     count = SAMPLE_MESSAGES // len(partitions)
-    offsets = {one.name: max(one.first, min(one.start or one.first, one.end - count)) for one in partitions}
-    found: dict[str, list[bytes]] = {name: [] for name in offsets}
+    offsets = {part.name: max(part.first, min(part.start or part.first, part.end - count)) for part in partitions}
+    samples: dict[str, list[bytes]] = {name: [] for name in offsets}
     for name, offset in offsets.items():
         reader.assign(name, offset)
     unfinished = list(partitions)
-    give_up_s = time.monotonic() + FIRST_CONTACT_S
-    while unfinished and time.monotonic() < give_up_s:
+    deadline_s = time.monotonic() + FIRST_CONTACT_S
+    while unfinished and time.monotonic() < deadline_s:
         for partition in list(unfinished):
             name = partition.name
             try:
-                answer = reader.read(name)
+                result = reader.read(name)
             except Unavailable:
-                answer = ReadStatus.PENDING
-            if answer is ReadStatus.PENDING:
+                result = ReadStatus.PENDING
+            if result is ReadStatus.PENDING:
                 time.sleep(0.002)
                 continue
-            if not isinstance(answer, ReadStatus):
-                offsets[name] = checked_messages(reader, answer, offsets[name]).next_offset
-                found[name] += [value for value in answer.values if value is not None]
-                is_enough = len(found[name]) >= count or sum(map(len, found[name])) >= SAMPLE_BYTES
-                if not is_enough and not answer.is_last and offsets[name] < partition.end:
+            if not isinstance(result, ReadStatus):
+                offsets[name] = checked_messages(reader, result, offsets[name]).next_offset
+                samples[name] += [value for value in result.values if value is not None]
+                is_enough = len(samples[name]) >= count or sum(map(len, samples[name])) >= SAMPLE_BYTES
+                if not is_enough and not result.is_last and offsets[name] < partition.end:
                     continue
             unfinished.remove(partition)
-    return [value for values in found.values() for value in _first(values[:count], SAMPLE_BYTES // len(partitions))]
+    return [value for values in samples.values() for value in _first(values[:count], SAMPLE_BYTES // len(partitions))]
 
 
 def _first(values: list[bytes], size: int) -> list[bytes]:
-    """Returns the values that begin within so many bytes."""
+    """Returns the leading values, up to and including the value that reaches a total of ``size`` bytes."""
     for count, value in enumerate(values, 1):
         size -= len(value)
         if size <= 0:

@@ -30,10 +30,10 @@ if TYPE_CHECKING:
 READER_SHARE = 4
 """The readers of all sources may take a quarter of a worker's memory."""
 RETRY_S = 0.25
-"""The pause behind a call that has raised :class:`mrcore.Unavailable`."""
+"""The pause after a call has raised :class:`mrcore.Unavailable`."""
 REPLAY_POLL_S = 0.001
 CONFIRMED_S = 1.0
-"""Time counts as silence only between two confirmations of the end that are at most so far apart."""
+"""Time counts as idle only between two confirmations of a partition's end that are at most this far apart."""
 GAPS = Kind("gaps_skipped", "ranges of messages that were gone before they were read", "keep messages longer")
 
 
@@ -47,7 +47,7 @@ class MessagePartitions(PartitionOpener):
         self.parser = MessageRows(place.rows, place.message_format, place.memory)
         self._reader: SourceReader | None = None
         self._partitions: dict[str, MessagePartition] = {}
-        self._retry_s = 0.0  # when the source may be called again; 0: there is no outage
+        self._retry_s = 0.0  # when the source may be called again, or 0 if there is no outage
         self._has_heard = False
 
     def open(self, handle: Listed, position: bytes, records: int, *, is_first_cut: bool) -> MessagePartition:
@@ -63,14 +63,14 @@ class MessagePartitions(PartitionOpener):
         return self._reader.fileno() if isinstance(self._reader, KafkaReader) else -1
 
     def has_changed(self) -> bool:
-        """See :meth:`MessagePartition.source_has_changed`. Only Kafka's reader can tell."""
-        has_heard = self._has_heard
+        """Whether any partition may have changed since the last call. Only Kafka's reader can rule that out."""
+        has_new_listing = self._has_heard
         self._has_heard = False
-        return has_heard or not isinstance(self._reader, KafkaReader) or self._reader.has_changed()
+        return has_new_listing or not isinstance(self._reader, KafkaReader) or self._reader.has_changed()
 
     @property
     def reader(self) -> SourceReader:
-        """The reader, which a worker without partitions never opens."""
+        """The source's reader. It is opened on first use, so a worker without partitions never opens it."""
         if self._reader is None:
             memory = self.place.memory // READER_SHARE // self.place.source_count
             self._reader = call_source(self.source, "open_reader", lambda: self.source.open_reader(memory))
@@ -82,10 +82,12 @@ class MessagePartitions(PartitionOpener):
         return bool(self._retry_s) and time.monotonic() < self._retry_s
 
     def note_down(self, error: Unavailable) -> None:
+        """Pauses calls to the source briefly, and reports the outage to the coordinator."""
         self._retry_s = time.monotonic() + RETRY_S
         self.place.tell(Outage(str(error)), False)
 
     def note_up(self) -> None:
+        """Reports the end of an outage to the coordinator, if there was one."""
         if self._retry_s:
             self._retry_s = 0.0
             self.place.tell(Outage(""), False)
@@ -100,13 +102,13 @@ class MessagePartitions(PartitionOpener):
 
 
 class MessagePartition(PartitionReader["Columns"]):
-    """One partition; see :class:`mrcore.connectors.partitions.PartitionReader`.
+    """Reads one partition of messages; see :class:`mrcore.connectors.partitions.PartitionReader`.
 
-    Its position is in the journal before anything is read there, so that a crash cannot change where it begins. The
-    same holds on both sides of a gap, so that no epoch has rows from both.
+    The start position is journaled before anything is read, so that a crash cannot change it. The positions on both
+    sides of a gap are journaled too, so that no epoch has rows from both sides.
 
     Attributes:
-        listed: what the enumerator has last said of it.
+        listed: the enumerator's latest description of the partition.
     """
 
     has_own_clock = True
@@ -119,21 +121,22 @@ class MessagePartition(PartitionReader["Columns"]):
         self.listed = listed
         self._url = listed.url
         self._name = listed.partition.name
-        known = offset_position(position)
-        if position and known is None:
+        saved_position = offset_position(position)
+        if position and saved_position is None:
             raise CorruptionError(f"the journal has no offset for {shown(listed.url)}: use a new state and output")
         start = listed.partition.first if listed.partition.start is None else listed.partition.start
-        self._log_id = listed.partition.log_id if known is None else known.log_id
-        self._offset = start if known is None else known.offset
-        self._start = start if known is None else known.start
-        self._journaled = known
-        self.needs_cut = known is None
+        self._log_id = listed.partition.log_id if saved_position is None else saved_position.log_id
+        self._offset = start if saved_position is None else saved_position.offset
+        self._start = start if saved_position is None else saved_position.start
+        self._journaled = saved_position
+        self.needs_cut = saved_position is None
         self._is_doubted = not self._position.is_in(listed.partition)  # until a fresh listing decides
         self._is_assigned = False
-        self._fetched_to = self._offset  # where the reader is
+        self._fetched_to = self._offset  # the offset that the source's reader has reached
         self._unread: Messages | None = None
         self._until: OffsetPosition | None = None
-        self._batch: tuple[Messages, int, int]  # its messages, its first index in these, and its first record
+        # The last batch: its messages, the index of its first message, and the number of records before it.
+        self._batch: tuple[Messages, int, int]
         self._clock_s = 1.0
         self._confirmed_s = 0.0
 
@@ -161,9 +164,9 @@ class MessagePartition(PartitionReader["Columns"]):
     # ---- rows
 
     def read(self, now_s: float) -> Iterator[Columns]:
-        before = self.records + self.unreadable
+        initial_count = self.records + self.unreadable
         yield from self._read_once()
-        while self._until is not None and self.is_pending and before == self.records + self.unreadable:
+        while self._until is not None and self.is_pending and initial_count == self.records + self.unreadable:
             self._shared.place.check()
             time.sleep(REPLAY_POLL_S)
             yield from self._read_once()
@@ -172,6 +175,7 @@ class MessagePartition(PartitionReader["Columns"]):
         return self._shared.has_changed()
 
     def _read_once(self) -> Iterator[Columns]:
+        """Yields the rows of the next available messages. An outage is reported, and leaves the partition pending."""
         self.is_pending = True
         self.is_at_end = False
         if self.needs_cut or self._shared.is_waiting:
@@ -186,29 +190,32 @@ class MessagePartition(PartitionReader["Columns"]):
             self._shared.note_up()
 
     def _rows_of(self, messages: Messages) -> Iterator[Columns]:
-        """Yields the rows of messages, and moves the offset along."""
+        """Parses messages into batches of rows, advancing the offset.
+
+        Raises Halted at a bad row that it cannot skip.
+        """
         parser = self._shared.parser
         values = messages.values
         offsets = messages.offsets
         self.is_at_end = messages.is_last
-        counted = 0  # the messages before this index were looked at for tombstones
-        for found in parser.read(self._url, values, messages.metadata) if values else ():
-            at = found.first if isinstance(found, Batch) else found.at
-            if at > counted:
-                report_tombstones(self._url, values[counted:at], offsets[counted:at])
-            if isinstance(found, Batch):
-                counted = at + found.columns.rows
-                self._batch = messages, at, self.records
-                self.records += found.columns.rows
-                self._offset = offsets[counted - 1] + 1
-                yield found.columns
+        checked_count = 0  # the messages before this index were checked for tombstones
+        for result in parser.read(self._url, values, messages.metadata) if values else ():
+            index = result.first if isinstance(result, Batch) else result.at
+            if index > checked_count:
+                report_tombstones(self._url, values[checked_count:index], offsets[checked_count:index])
+            if isinstance(result, Batch):
+                checked_count = index + result.columns.rows
+                self._batch = messages, index, self.records
+                self.records += result.columns.rows
+                self._offset = offsets[checked_count - 1] + 1
+                yield result.columns
                 continue
-            letter = letter_of(self._url, offsets[at], values[at] or b"", found.column, found.reason)
-            self._offset = offsets[at]
+            letter = letter_of(self._url, offsets[index], values[index] or b"", result.column, result.reason)
+            self._offset = offsets[index]
             if not self._shared.place.skip(letter, lambda letter=letter: error_of(letter)):  # type: ignore[misc]
                 raise Halted
-            counted = at + 1
-        report_tombstones(self._url, values[counted:], offsets[counted:])
+            checked_count = index + 1
+        report_tombstones(self._url, values[checked_count:], offsets[checked_count:])
         self._taken += parser.size if values else 0
         self._offset = messages.next_offset
 
@@ -229,7 +236,7 @@ class MessagePartition(PartitionReader["Columns"]):
     # ---- messages
 
     def _next_messages(self) -> Messages | None:
-        """Returns the messages at the offset, up to the end of a replay or a drain; None: there are none now."""
+        """Returns the messages at the current offset, up to the end of a replay or drain, or None if there are none."""
         is_replayed = self._until is not None and self._offset >= self._until.offset
         if not is_replayed and (self._is_doubted or self.listed.partition.log_id != self._log_id):
             self._check_position()
@@ -253,21 +260,25 @@ class MessagePartition(PartitionReader["Columns"]):
         return messages.part(start, len(messages.values)) if start else messages
 
     def _fetch(self) -> Messages | None:
+        """Returns the next messages from the source's reader, or None.
+
+        Also advances the clock that measures idleness.
+        """
         reader = self._shared.reader
         try:
             if not self._is_assigned:
                 reader.assign(self._name, self._offset)
                 self._is_assigned = True
                 self._fetched_to = self._offset
-            found = reader.read(self._name)
-            age_s = reader.confirmation_age(self._name) if found is ReadStatus.AT_END else 0.0
+            result = reader.read(self._name)
+            age_s = reader.confirmation_age(self._name) if result is ReadStatus.AT_END else 0.0
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
             raise failure_of(reader, "read" if self._is_assigned else "assign", error) from error
-        if found is ReadStatus.PENDING:
+        if result is ReadStatus.PENDING:
             return None
-        if found is ReadStatus.OUT_OF_RANGE:
+        if result is ReadStatus.OUT_OF_RANGE:
             self._is_doubted = True
             return None
         confirmed_s = time.monotonic() - age_s
@@ -275,42 +286,43 @@ class MessagePartition(PartitionReader["Columns"]):
             if confirmed_s - self._confirmed_s <= CONFIRMED_S:
                 self._clock_s += confirmed_s - self._confirmed_s
             self._confirmed_s = confirmed_s
-        if found is ReadStatus.AT_END:
+        if result is ReadStatus.AT_END:
             self.is_pending = False
             return None
-        self._fetched_to = checked_messages(reader, found, self._fetched_to).next_offset
-        return found
+        self._fetched_to = checked_messages(reader, result, self._fetched_to).next_offset
+        return result
 
     # ---- gaps
 
     def _check_position(self) -> None:
-        """Fails or jumps if the offset is not in the log any more."""
-        now = list_partitions(self._shared.source).get(self._url)
-        if now is None:
+        """Checks the offset against a fresh listing. If it is not in the log, skips the gap or raises InputError."""
+        partition = list_partitions(self._shared.source).get(self._url)
+        if partition is None:
             raise Unavailable(f"the source no longer lists {shown(self._url)}: restore it")
         self._is_assigned = False
         self._unread = None
-        if self._position.is_in(now):
+        if self._position.is_in(partition):
             self._is_doubted = False
-            self.listed = self.listed._replace(partition=now)
+            self.listed = self.listed._replace(partition=partition)
             return
-        what = describe_gap(self._url, self._position, now)
+        gap = describe_gap(self._url, self._position, partition)
         if self._until is not None and self.listed.skips_gaps:
-            has_expired = now.log_id == self._log_id and self._offset < now.first
-            self._offset = min(now.first, self._until.offset) if has_expired else self._until.offset
+            has_expired = partition.log_id == self._log_id and self._offset < partition.first
+            self._offset = min(partition.first, self._until.offset) if has_expired else self._until.offset
             return
         if not self.listed.skips_gaps:
-            raise InputError(f"{what}: go on without the missing messages with on_gap='skip', or use a new state")
+            raise InputError(f"{gap}: continue without the missing messages with on_gap='skip', or use a new state")
+        # The journal must record the position before the gap first. The next call then skips the gap.
         self.needs_cut = True
         if self.has_moved:
             return
-        report(GAPS, 1, what)
-        is_truncated = now.log_id == self._log_id and self._offset > now.end
-        self._log_id = now.log_id
-        self._offset = now.end if is_truncated else now.first
+        report(GAPS, 1, gap)
+        is_truncated = partition.log_id == self._log_id and self._offset > partition.end
+        self._log_id = partition.log_id
+        self._offset = partition.end if is_truncated else partition.first
         self._start = self._offset
         self._is_doubted = False
-        self.listed = self.listed._replace(partition=now)
+        self.listed = self.listed._replace(partition=partition)
         self._shared.place.tell(Jumped(), False)
 
     # ---- replay
@@ -331,33 +343,40 @@ class MessagePartition(PartitionReader["Columns"]):
         self._until = None
 
 
-def describe_gap(url: str, position: OffsetPosition, now: SourcePartition) -> str:
-    """Says why reading cannot go on at a position."""
-    has = f"offsets {now.first} to {now.end - 1}" if now.end > now.first else f"no messages, and ends at {now.end}"
-    if position.log_id != now.log_id:
+def describe_gap(url: str, position: OffsetPosition, partition: SourcePartition) -> str:
+    """Returns a message that explains why reading cannot resume at a position."""
+    contents = (
+        f"offsets {partition.first} to {partition.end - 1}"
+        if partition.end > partition.first
+        else f"no messages, and ends at {partition.end}"
+    )
+    if position.log_id != partition.log_id:
         return (
             f"{shown(url)} was deleted and created again, or is on another server: reading stopped at offset "
-            f"{position.offset} of the log with ID {position.log_id}, but its ID is {now.log_id}, and it has {has}"
+            f"{position.offset} of the log with ID {position.log_id}, but its ID is {partition.log_id}, and it has "
+            f"{contents}"
         )
-    what = "messages have expired" if position.offset < now.first else "the log was truncated or restored"
-    return f"{what}: {shown(url)}: the next offset to read is {position.offset}, but it has {has}"
+    cause = "messages have expired" if position.offset < partition.first else "the log was truncated or restored"
+    return f"{cause}: {shown(url)}: the next offset to read is {position.offset}, but it has {contents}"
 
 
-def checked_messages(reader: SourceReader, found: Any, offset: int) -> Messages:
-    """Returns what a reader has returned from an offset on, or raises UsageError if it has broken its contract."""
-    got = type(found).__name__
-    if isinstance(found, Messages):
-        is_in_range = not found.offsets or offset <= found.offsets[0] <= found.offsets[-1] < found.next_offset
-        first = found.values[0] if isinstance(found.values, list | tuple) and found.values else None
+def checked_messages(reader: SourceReader, result: Any, offset: int) -> Messages:
+    """Validates and returns the result of a reader's ``read()`` at an offset. Raises UsageError if it is invalid."""
+    actual = type(result).__name__
+    if isinstance(result, Messages):
+        is_in_range = not result.offsets or offset <= result.offsets[0] <= result.offsets[-1] < result.next_offset
+        first = result.values[0] if isinstance(result.values, list | tuple) and result.values else None
         if not isinstance(first, bytes | bytearray | memoryview | None):
             raise UsageError(
                 f"{type(reader).__name__}.read() returned a value of type {type(first).__name__}: return bytes, such "
                 "as json.dumps(row).encode()"
             )
-        if is_in_range and len(found.values) == len(found.offsets) and found.next_offset >= offset:
-            return found
-        got = f"{len(found.values)} values, the offsets {found.offsets[:3]!r}... and next_offset={found.next_offset}"
+        if is_in_range and len(result.values) == len(result.offsets) and result.next_offset >= offset:
+            return result
+        actual = (
+            f"{len(result.values)} values, the offsets {result.offsets[:3]!r}... and next_offset={result.next_offset}"
+        )
     raise UsageError(
-        f"{type(reader).__name__}.read() at offset {offset} returned {got}: return mr.Messages with an offset for "
+        f"{type(reader).__name__}.read() at offset {offset} returned {actual}: return mr.Messages with an offset for "
         "each value, all between that offset and next_offset, or PENDING or AT_END"
     )

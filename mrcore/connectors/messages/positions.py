@@ -1,4 +1,4 @@
-"""The position in a partition of messages, and what a journal's positions mean after the source has changed."""
+"""Positions in message partitions, and how a journal's positions are adapted after the source has changed."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ if TYPE_CHECKING:
 
 
 class OffsetPosition(msgspec.Struct, frozen=True):
-    """The offset of the next message, in the log with an ID. Unlike the position in a file, it is encoded as a map.
+    """The offset of the next message, and the ID of its log. Unlike a file position, it is encoded as a map.
 
     Attributes:
-        start: where the stream began to read this log, or went on behind a gap.
+        start: the offset at which the stream started reading this log, or resumed after a gap.
     """
 
     log_id: str
@@ -30,12 +30,12 @@ class OffsetPosition(msgspec.Struct, frozen=True):
         return msgspec.msgpack.encode(self)
 
     def is_in(self, partition: SourcePartition) -> bool:
-        """Whether reading can go on here."""
+        """Whether reading can resume here: the partition has the same log ID, and its range includes the offset."""
         return self.log_id == partition.log_id and partition.first <= self.offset <= partition.end
 
 
 def offset_position(position: bytes) -> OffsetPosition | None:
-    """Returns what the position of a cut says; None: it is empty, or that of a file."""
+    """Decodes a message position from the journal. Returns None if it is empty or is a file position."""
     try:
         return msgspec.msgpack.decode(position, type=OffsetPosition)
     except msgspec.MsgspecError:
@@ -43,7 +43,7 @@ def offset_position(position: bytes) -> OffsetPosition | None:
 
 
 def is_below(name: str, inputs: Iterable[str]) -> bool:
-    """Whether the URL of a partition belongs to one of some inputs."""
+    """Whether the URL of a partition equals or lies below one of the input URLs."""
     return any(f"{name}/".startswith(f"{url}/") for url in inputs)
 
 
@@ -56,30 +56,31 @@ def with_inputs(records: Sequence[Record], inputs: Sequence[str]) -> list[Record
 
 
 def lost_partitions(records: Sequence[Record], listed: Mapping[str, SourcePartition]) -> dict[int, PartitionCut]:
-    """Returns the last cut of each partition whose epochs cannot be replayed at all, by its number.
+    """Returns, by partition number, the last journal entry of each partition whose epochs cannot be replayed.
 
-    Its log was truncated or created again. A replay passes over expired messages by itself, unless an earlier release
-    has journaled failed rows by their numbers alone.
+    This happens if its log was truncated or recreated. A replay skips expired messages by itself, unless an earlier
+    release journaled failed rows only by their numbers.
 
     Args:
         listed: the partitions of one source, by their names in the journal.
     """
-    last: dict[int, PartitionCut] = {}
+    last_cuts: dict[int, PartitionCut] = {}
     lost = []
     for record in records:
         for cut in [cut for cut in record.partitions if cut.name in listed]:
-            before = last.get(cut.number)
-            last[cut.number] = cut
-            if isinstance(record, Snapshot) or before is None or _count(cut) == _count(before):
+            previous = last_cuts.get(cut.number)
+            last_cuts[cut.number] = cut
+            if isinstance(record, Snapshot) or previous is None or _count(cut) == _count(previous):
                 continue
             assert isinstance(record, Epoch)
-            ends = [offset_position(one.position) for one in (before, cut)]
+            ends = [offset_position(entry.position) for entry in (previous, cut)]
             needs_all_rows = cut.skips is not None and cut.skips.failed and not cut.skips.failed_offsets
             log = listed[cut.name] if needs_all_rows else listed[cut.name]._replace(first=0)
             if not all(end is not None and end.is_in(log) for end in ends):
                 lost.append(cut.number)
-    return {number: last[number] for number in lost}
+    return {number: last_cuts[number] for number in lost}
 
 
 def _count(cut: PartitionCut) -> int:
+    """Returns the number of rows read up to a journal entry, including rows that could not be parsed."""
     return cut.rows + (cut.skips.unreadable if cut.skips else 0)

@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 
 POLL_S = 0.001
 RETRY_S = 0.25
-"""The pause behind a call that has raised :class:`mrcore.Unavailable`."""
+"""The pause after a call has raised :class:`mrcore.Unavailable`."""
 SILENCE_S = 1.0
-"""After so long without a message, the list of partitions has to show that the range is still there."""
+"""After this many seconds without a message, the partitions are listed to check that the range still exists."""
 _AGAIN = "run the job again, without resuming it"
 
 
 class RangeReader:
-    """What the tasks of a job get of a source. It is picklable.
+    """Reads offset ranges from a source, for the tasks of a batch job. It is picklable.
 
     Args:
         patience_s: how long a read waits for the next message.
@@ -41,16 +41,16 @@ class RangeReader:
     def read(
         self, whole: MessageRange, offsets: range, memory: int, check: Callable[[], None]
     ) -> Generator[Messages, None, None]:
-        """Yields the messages at some offsets of a range.
+        """Yields the messages at ``offsets``, which are part of the job's range ``whole``.
 
-        Each call has a reader of its own, since a reader goes on prefetching behind the last offset until it is closed.
+        Each call opens its own reader, because a reader keeps prefetching after the last offset until it is closed.
 
         Args:
-            check: is called while it waits, and raises to stop it.
+            check: called while waiting; it raises to cancel the read.
 
         Raises:
-            InputError: the messages are gone.
-            InputUnavailableError: the server does not answer.
+            InputError: the messages no longer exist.
+            InputUnavailableError: the server does not respond.
         """
         with contextlib.ExitStack() as stack:
             stack.callback(call_source, self._source, "close", self._source.close)
@@ -60,33 +60,33 @@ class RangeReader:
                     yield messages
 
     def _wait(self, cursor: _Cursor, check: Callable[[], None]) -> Messages | None:
-        """Returns the next messages; None: the range has no more."""
+        """Polls for the next messages until the timeout, and returns them. Returns None at the end of the range."""
         began_s = time.monotonic()
         listed_s = began_s
-        why = f"no message has arrived: {shown(cursor.url)}, offset {cursor.offset}: check the server"
+        reason = f"no message has arrived: {shown(cursor.url)}, offset {cursor.offset}: check the server"
         while True:
             pause_s = POLL_S
             try:
-                answer = cursor.read()
-                if isinstance(answer, Messages):
-                    return answer
-                if answer is not ReadStatus.PENDING or time.monotonic() - listed_s >= SILENCE_S:
-                    cursor.check_position(answer)
+                result = cursor.read()
+                if isinstance(result, Messages):
+                    return result
+                if result is not ReadStatus.PENDING or time.monotonic() - listed_s >= SILENCE_S:
+                    cursor.check_position(result)
                     listed_s = time.monotonic()
-                    if answer is ReadStatus.AT_END:
+                    if result is ReadStatus.AT_END:
                         return None
-                    pause_s = RETRY_S if answer is ReadStatus.OUT_OF_RANGE else POLL_S
+                    pause_s = RETRY_S if result is ReadStatus.OUT_OF_RANGE else POLL_S
             except Unavailable as error:
-                why = str(error)
+                reason = str(error)
                 pause_s = RETRY_S
             if time.monotonic() - began_s >= self.patience_s:
-                raise unavailable(why, self.patience_s)
+                raise unavailable(reason, self.patience_s)
             check()
             time.sleep(pause_s)
 
 
 class _Cursor:
-    """A reader of the source at the next offset of a range. ``stack`` closes it."""
+    """Tracks the next offset of a range, with a source reader that is opened lazily and closed by ``stack``."""
 
     def __init__(
         self, source: StreamSource, whole: MessageRange, offsets: range, memory: int, stack: contextlib.ExitStack
@@ -102,6 +102,7 @@ class _Cursor:
         self.offset = offsets.start
 
     def read(self) -> Messages | ReadStatus:
+        """Returns the next messages within the range, or the reason why there are none."""
         if self._reader is None:
             self._reader = call_source(self._source, "open_reader", lambda: self._source.open_reader(self._memory))
             self._stack.callback(call_source, self._reader, "close", self._reader.close)
@@ -109,10 +110,10 @@ class _Cursor:
         if not self._is_assigned:
             call_source(reader, "assign", lambda: reader.assign(self._whole.name, self.offset))
             self._is_assigned = True
-        answer = call_source(reader, "read", lambda: reader.read(self._whole.name))
-        if isinstance(answer, ReadStatus):
-            return answer
-        messages = checked_messages(reader, answer, self.offset)
+        result = call_source(reader, "read", lambda: reader.read(self._whole.name))
+        if isinstance(result, ReadStatus):
+            return result
+        messages = checked_messages(reader, result, self.offset)
         if messages.next_offset == self.offset:
             return ReadStatus.PENDING
         self.offset = messages.next_offset
@@ -122,51 +123,56 @@ class _Cursor:
 
     def check_position(self, status: ReadStatus) -> None:
         """Raises InputError unless the partition still has the rest of the range."""
-        now = listed_again(self._source, self._whole, self.url)
-        partition = check_log(self._whole, self.url, now)
+        partitions = listed_again(self._source, self._whole, self.url)
+        partition = check_log(self._whole, self.url, partitions)
         if self.offset < partition.first:
             raise InputError(
                 f"messages have expired: {shown(self.url)}: the job reads from offset {self.offset}, but it has "
                 f"{_offsets_of(partition)}: keep messages longer, or begin later with start="
             )
-        if status is ReadStatus.OUT_OF_RANGE:  # as after a change of its leader
+        if status is ReadStatus.OUT_OF_RANGE:  # for example after a leader change
             self._is_assigned = False
         elif status is ReadStatus.AT_END:  # the last offsets have no messages
             self.offset = self._stop
 
 
-def listed_again(source: StreamSource, whole: MessageRange, url: str) -> dict[str, SourcePartition]:
-    """Returns the partitions of a source, of which a job reads a range."""
+def listed_again(source: StreamSource, span: MessageRange, url: str) -> dict[str, SourcePartition]:
+    """Lists a source's partitions during a job. If the source is gone, the error names the range being read."""
     try:
         return list_partitions(source)
     except InputError as error:
-        raise InputError(f"the job reads {_wanted(whole, url)}, which is gone: {error}") from None
+        raise InputError(f"the job reads {_wanted(span, url)}, which is gone: {error}") from None
 
 
-def check_log(whole: MessageRange, url: str, listed: Mapping[str, SourcePartition]) -> SourcePartition:
-    """Returns the partition of a range, or raises InputError if its offsets now mean other messages."""
-    now = listed.get(url)
-    wanted = f"the job reads {_wanted(whole, url)}"
-    if now is None:
-        raise InputError(f"{wanted}, but the source has only {len(listed):,} other partitions: restore it")
-    if now.log_id != whole.log_id:
+def check_log(span: MessageRange, url: str, listed: Mapping[str, SourcePartition]) -> SourcePartition:
+    """Returns the partition of a range. Raises InputError if it was removed, recreated or truncated."""
+    partition = listed.get(url)
+    job_reads = f"the job reads {_wanted(span, url)}"
+    if partition is None:
+        raise InputError(f"{job_reads}, but the source has only {len(listed):,} other partitions: restore it")
+    if partition.log_id != span.log_id:
         raise InputError(
-            f"a log was deleted and created again, or is on another server: {wanted} with ID {whole.log_id}, but its "
-            f"ID is {now.log_id}, and it has {_offsets_of(now)}: {_AGAIN}"
+            f"a log was deleted and created again, or is on another server: {job_reads} with ID {span.log_id}, but its "
+            f"ID is {partition.log_id}, and it has {_offsets_of(partition)}: {_AGAIN}"
         )
-    if now.end < whole.end:
-        raise InputError(f"a log was truncated or restored: {wanted}, but it has {_offsets_of(now)}: {_AGAIN}")
-    return now
+    if partition.end < span.end:
+        raise InputError(f"a log was truncated or restored: {job_reads}, but it has {_offsets_of(partition)}: {_AGAIN}")
+    return partition
 
 
-def unavailable(why: str, patience_s: float) -> InputUnavailableError:
+def unavailable(reason: str, patience_s: float) -> InputUnavailableError:
     """Returns the error for an outage, after which a job can be resumed."""
-    return local_fault(InputUnavailableError(f"gave up after {patience_s:.0f} s: {why}"))
+    return local_fault(InputUnavailableError(f"gave up after {patience_s:.0f} s: {reason}"))
 
 
-def _wanted(whole: MessageRange, url: str) -> str:
-    return f"offsets {whole.start} to {whole.end - 1} of {shown(url)}"
+def _wanted(span: MessageRange, url: str) -> str:
+    return f"offsets {span.start} to {span.end - 1} of {shown(url)}"
 
 
-def _offsets_of(now: SourcePartition) -> str:
-    return f"offsets {now.first} to {now.end - 1}" if now.end > now.first else f"no messages, and ends at {now.end}"
+def _offsets_of(partition: SourcePartition) -> str:
+    """Returns a description of the offsets in a partition, for error messages."""
+    return (
+        f"offsets {partition.first} to {partition.end - 1}"
+        if partition.end > partition.first
+        else f"no messages, and ends at {partition.end}"
+    )
