@@ -1,4 +1,4 @@
-"""The address of a database, which keeps its password to itself, and connections to it."""
+"""Parses a PostgreSQL connection string and connects to it, without ever displaying the password."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _DEFAULTS = {
 }
 CONNECT_TIMEOUT_S = 5
 
-# libpq gives no SQLSTATE for a connection that fails. Any other text counts as an outage.
+# libpq gives no SQLSTATE for a failed connection, so match the message. Any other message counts as an outage.
 _LOGIN_FAILED = re.compile(r"authentication failed|no password supplied|pg_hba\.conf|not permitted to log in")
 _MISCONFIGURED = re.compile(
     r'(database|role|file) ".*" does not exist|permission denied for|does not support SSL|certificate|invalid \w+ value'
@@ -36,7 +36,7 @@ def import_psycopg() -> Any:
 
 
 def one_line(error: object) -> str:
-    """Returns a message of libpq, which may have several lines, as one."""
+    """Returns a libpq message, which may have several lines, as a single line."""
     return " ".join(str(error).split())
 
 
@@ -44,7 +44,7 @@ class Address:
     """A connection string of libpq, as a URL or as ``key=value`` pairs. ``str()`` gives its host, port and database.
 
     Raises:
-        UsageError: it is invalid. The message does not quote it.
+        UsageError: the string is invalid. The message does not quote it.
     """
 
     def __init__(self, dsn: str) -> None:
@@ -53,7 +53,7 @@ class Address:
         is_valid = isinstance(dsn, str) and "\0" not in dsn and not _has_stray_at(dsn)
         try:
             self._options = psycopg.conninfo.conninfo_to_dict(dsn) if is_valid else {}
-        except (psycopg.Error, UnicodeError):  # its text has parts of the string, so it must not become a context
+        except (psycopg.Error, UnicodeError):  # it quotes parts of the string, so it must not be chained to our error
             is_valid = False
         if not is_valid or not re.fullmatch(r"[\d,]*", self._options.get("port", "")):
             raise UsageError(
@@ -63,7 +63,7 @@ class Address:
 
     @property
     def database(self) -> str:
-        """The name of the database; empty if only libpq's environment or defaults say it."""
+        """The name of the database; empty if it is left to libpq's environment or defaults."""
         return self._options.get("dbname", "")
 
     def __str__(self) -> str:
@@ -77,7 +77,7 @@ class Address:
         """Returns a new connection in autocommit mode.
 
         Raises:
-            Unavailable, AuthenticationError, UsageError: it has failed.
+            Unavailable, AuthenticationError, UsageError: the connection failed.
         """
         psycopg = import_psycopg()
         timeout = {} if "PGCONNECT_TIMEOUT" in os.environ else {"connect_timeout": str(CONNECT_TIMEOUT_S)}
@@ -85,11 +85,12 @@ class Address:
         try:
             # A connection pooler in transaction mode may not keep prepared statements.
             return psycopg.connect(autocommit=True, prepare_threshold=None, **options)
-        except psycopg.Error as error:  # which holds the connection, and so the password
+        except psycopg.Error as error:  # not chained, because it holds the connection and thus the password
             failure = self._failure(one_line(error), is_timeout=isinstance(error, psycopg.errors.ConnectionTimeout))
         raise failure
 
     def _failure(self, text: str, *, is_timeout: bool) -> MrcoreError:
+        """Returns the error for a failed connection: a refused login, a misconfiguration or an outage."""
         reason = text.rpartition(" failed: FATAL: ")[2].removeprefix("connection failed: ")
         if _LOGIN_FAILED.search(text):
             return AuthenticationError(f"PostgreSQL refused the login: {self}: {reason}: check the user and password")
@@ -100,10 +101,10 @@ class Address:
 
 
 class SilentServer(Unavailable):
-    """An attempt to connect has had no answer at all."""
+    """A connection attempt timed out without any response."""
 
 
 def _has_stray_at(dsn: str) -> bool:
-    """Whether a URL has a password with a plain ``@`` or ``/``, a part of which libpq would take for another field."""
-    found = re.match(r"postgres(?:ql)?://([^/]*)([^?]*)", dsn)
-    return found is not None and (found[1].count("@") > 1 or "@" in found[2])
+    """Whether a URL's password has an unescaped ``@`` or ``/``, which libpq would treat as a field separator."""
+    match = re.match(r"postgres(?:ql)?://([^/]*)([^?]*)", dsn)
+    return match is not None and (match[1].count("@") > 1 or "@" in match[2])

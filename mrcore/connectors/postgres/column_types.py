@@ -1,4 +1,4 @@
-"""The types of PostgreSQL that the columns of a dataset get, and those that they fit."""
+"""Maps the column types of a dataset to PostgreSQL types, for new and for existing tables."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _FRACTIONS = ("float8", "float4", "numeric")
 _NUMBERS = ("int8", "int4", "int2", *_FRACTIONS)
 _TIMESTAMPS = ("timestamptz", "timestamp")
 _JSON = ("jsonb", "json")
-_TYPES = {  # by kind: the type of a new column, and the names of those that fit
+_TYPES = {  # by mrcore type: the type of a new column, and the compatible types of an existing column
     "int": ("bigint", _NUMBERS),
     "uint64": ("numeric(20)", _NUMBERS),
     "float": ("double precision", _FRACTIONS),
@@ -35,14 +35,14 @@ _PARSED_FROM_TEXT = "SEUIGRV"  # categories: strings, enums, uuid and json, addr
 
 
 class RowColumn(NamedTuple):
-    """A column of the rows, whose text in CSV is valid input for the type ``created``.
+    """A column of the rows to write. Its CSV text is valid input for the PostgreSQL type ``created``.
 
     Attributes:
-        type: as mrcore names it, or ``time`` or ``duration``.
-        unit: ``days`` or ``seconds`` if it is a number that counts these; else empty.
-        is_empty: all its values are null, so it fits any type.
-        has_markers: its numbers were text with markers such as ``NA``. It also fits the text column that releases up
-            to 0.11.0 created for it.
+        type: the name of its mrcore type, or ``time`` or ``duration``.
+        unit: ``days`` or ``seconds`` if it is a number in that unit; otherwise empty.
+        is_empty: whether all its values are null, so that it fits any type.
+        has_markers: whether its numbers were read from text with markers such as ``NA``. If so, it also fits the text
+            column that releases up to 0.11.0 created for it.
     """
 
     name: str
@@ -53,23 +53,27 @@ class RowColumn(NamedTuple):
 
     @property
     def kind(self) -> str:
-        """Its type without parameters."""
+        """The column's type without parameters, such as ``decimal`` for ``decimal(2)``."""
         return re.sub(r"\(.*", "", self.type)
 
     @property
     def created(self) -> str:
-        """Its type in a new table."""
+        """The PostgreSQL type that the column gets in a new table."""
         return _TYPES[self.kind][0]
 
 
 def conversion(column: RowColumn, target: TableColumn) -> str | None:
-    """Returns SQL that turns the ``created`` type into a table's; empty if ``COPY`` does that; None if nothing does."""
+    """Returns the SQL expression that converts a staged column to the type of the target column.
+
+    Returns ``""`` if ``COPY`` can load it directly, and None if the types are incompatible.
+    """
     name = quoted(column.name)
     if column.is_empty or target.type_name in _TYPES[column.kind][1]:
         return ""
     if column.has_markers and target.category == _STRINGS:
         return ""
-    if column.kind == "string" and target.type_name in ("numeric", "time"):  # as Avro's wide decimals and times are
+    # Avro's wide decimals and times are strings.
+    if column.kind == "string" and target.type_name in ("numeric", "time"):
         return ""
     if column.kind == "string":
         return "" if target.category in _PARSED_FROM_TEXT and target.type_name != "bytea" else None

@@ -15,10 +15,10 @@ _JSON_ESCAPE = re.compile(rb"\\\\|\\u0000")
 
 
 def quote_end_markers(pieces: Iterator[bytes]) -> Iterator[bytes]:
-    r"""Quotes each row that is just ``\.``, which would end ``COPY`` silently. Only a single column can make one."""
+    r"""Quotes each row that is just ``\.``, which would end ``COPY`` silently. Only single-column rows can match."""
     for piece in pieces:
         parts = piece.split(b'"') if b"\\.\n" in piece else None
-        if parts is not None:  # every second one is outside of quotes
+        if parts is not None:  # the parts at even indexes are outside quotes
             parts[::2] = [_END_MARKER.sub(rb'"\\."', part) for part in parts[::2]]
         yield piece if parts is None else b'"'.join(parts)
 
@@ -35,27 +35,28 @@ def replace_invalid_text(pieces: Iterator[bytes], json_fields: Collection[int]) 
 
 
 def _replace_escaped_nuls(piece: bytes, json_fields: Collection[int]) -> bytes:
+    """Replaces escaped NUL characters with U+FFFD in the JSON fields of a block of CSV rows."""
     parts = []
     position = 0
     for field, end in _FIELD.findall(piece):
         is_json = position in json_fields
-        parts += [_JSON_ESCAPE.sub(lambda found: found[0].replace(b"0000", b"fffd"), field) if is_json else field, end]
+        parts += [_JSON_ESCAPE.sub(lambda match: match[0].replace(b"0000", b"fffd"), field) if is_json else field, end]
         position = position + 1 if end == b"," else 0
     return b"".join(parts)
 
 
 def split_rows(piece: bytes) -> list[bytes]:
-    """Returns the rows without their line feeds."""
+    """Splits a block of CSV into rows, without their line feeds."""
     return _ROW.findall(piece) if b'"' in piece else piece.split(b"\n")[:-1]
 
 
 def record_literal(row: bytes, number: int) -> bytes:
-    """Returns a row and its number as the text of a composite value, which has the quotes and nulls of CSV."""
+    """Returns a CSV row and its number as a composite value literal, which uses CSV's syntax for quotes and nulls."""
     return b"(%b,%d)" % (row.replace(b"\\", b"\\\\").replace(b")", b"\\)"), number)
 
 
 def blank_deletions(pieces: Iterator[bytes], flag_field: int, kept_fields: Collection[int]) -> Iterator[bytes]:
-    """Sets all but the kept fields to null in rows whose flag is true, so that their values cannot fail a deletion."""
+    """Sets all fields but ``kept_fields`` to null in rows flagged as deletions, so that their values cannot fail."""
 
     def blanked(row: bytes) -> bytes:
         fields = [field for field, _ in _FIELD.findall(row + b"\n")] if b'"' in row else row.split(b",")

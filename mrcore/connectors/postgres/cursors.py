@@ -35,9 +35,9 @@ def lock_key(name: str) -> int:
 def locked_transaction(
     session: Session, stream_id: str, check_held: Callable[[], None], *, commits: bool = True
 ) -> Iterator[None]:
-    """Runs the body in a transaction that has the stream's lock. It first ends any other transaction that has it.
+    """Runs the block in a transaction that holds the stream's advisory lock, terminating any other holder first.
 
-    That one belongs to a lost connection, or to a process that was suspended and has lost the state.
+    Another holder is a lost connection, or a process that was suspended and no longer owns the stream's state.
     """
     key = lock_key(stream_id)
     with session.transaction(f"pg_try_advisory_xact_lock({key})", commits=commits) as is_locked:
@@ -54,7 +54,7 @@ def lock_creation(session: Session) -> None:
 
 
 class StoredCursor:
-    """The row of one stream. All methods need a transaction that has the stream's lock."""
+    """One stream's row in ``mrcore_cursors``. All methods need a transaction that holds the stream's lock."""
 
     def __init__(self, session: Session, schema: str, stream_id: str) -> None:
         self._session = session
@@ -66,16 +66,16 @@ class StoredCursor:
         return bool(self._session.run("select to_regclass(%s) is not null", self._table).fetchone()[0])
 
     def create_table(self) -> None:
-        """Creates the table if it is missing; else it needs no privilege to do so."""
+        """Creates the cursor table if it is missing. If it exists, no CREATE privilege is needed."""
         if not self._has_table():
             lock_creation(self._session)
             self._session.run(f"create table if not exists {self._table} ({CURSOR_COLUMNS})")
 
     def read(self) -> SinkCursor | None:
-        """Returns the cursor."""
+        """Returns the stream's stored cursor, or None if there is none."""
         statement = f"select epoch, checksum from {self._escaped} where stream = %s"
-        found = self._session.run(statement, self._stream_id).fetchone() if self._has_table() else None
-        return None if found is None else SinkCursor(*found)
+        row = self._session.run(statement, self._stream_id).fetchone() if self._has_table() else None
+        return None if row is None else SinkCursor(*row)
 
     def other_streams(self, target: str) -> list[str]:
         """Returns the IDs of the other streams that have written to a table."""
@@ -83,9 +83,9 @@ class StoredCursor:
         return [stream for (stream,) in self._session.run(statement, target, self._stream_id).fetchall()]
 
     def move_statement(self, previous: int, cursor: SinkCursor, target: str) -> str:
-        """Returns a statement that stores a cursor, and returns a row, if the stored one is at ``previous``.
+        """Returns a compare-and-set statement, which stores a cursor if the stored epoch equals ``previous``.
 
-        A test for "lower" would accept a restored database.
+        The statement returns a row only on success. Testing merely for a lower epoch would accept a restored database.
         """
         stream = literal(self._stream_id)
         values = f"{cursor.epoch}, {literal(cursor.checksum)}, {literal(target)}"
@@ -98,5 +98,5 @@ class StoredCursor:
         )
 
     def remove(self) -> None:
-        """Deletes the row."""
+        """Deletes the stream's cursor."""
         self._session.run(f"delete from {self._escaped} where stream = %s", self._stream_id)

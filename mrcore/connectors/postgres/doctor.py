@@ -29,7 +29,7 @@ class DatabaseFinding(NamedTuple):
 
 
 def check_database(dsn: str, table: str | Sequence[str] | None = None) -> list[DatabaseFinding]:
-    """Returns findings on the connection, the server, the privileges, and a table. None of them has the password."""
+    """Returns findings on the connection, the server, the privileges, and a table. They never contain the password."""
     findings: list[DatabaseFinding] = []
     try:
         address = Address(dsn)
@@ -46,6 +46,7 @@ def check_database(dsn: str, table: str | Sequence[str] | None = None) -> list[D
 
 
 def _check(session: Session, address: Address, name: TableName | None) -> Iterator[DatabaseFinding]:
+    """Yields findings on the server's settings, the target table, the user's privileges and the cursor table."""
     version, user, is_read_only, syncs, encoding, may_stage, schema = session.run(_SERVER).fetchone()
     yield DatabaseFinding("ok", "connection", f"{address}: PostgreSQL {shown(version)}, as {shown(user)}")
     if is_read_only:
@@ -83,12 +84,14 @@ def _check(session: Session, address: Address, name: TableName | None) -> Iterat
 def _check_privileges(
     session: Session, name: TableName, level: Literal["warning", "error"], needed: Sequence[str], purpose: str = ""
 ) -> Iterator[DatabaseFinding]:
+    """Yields a finding if the user lacks any of the needed privileges on a table."""
     statement = "select has_table_privilege(%s::text, %s)"
-    if missing := [one for one in needed if not session.run(statement, name.sql, one).fetchone()[0]]:
+    if missing := [privilege for privilege in needed if not session.run(statement, name.sql, privilege).fetchone()[0]]:
         yield DatabaseFinding(level, "privileges", f"missing on {name}{purpose}: grant {', '.join(missing)}")
 
 
 def _check_cursors(session: Session, schema: str) -> Iterator[DatabaseFinding]:
+    """Yields a finding on whether the cursor table in a schema can be written or created."""
     name = TableName(schema, CURSORS)
     statement = "select has_schema_privilege(oid, 'create') from pg_namespace where nspname = %s"
     may_create = session.run(statement, schema).fetchone()

@@ -1,9 +1,9 @@
 """Writes the rows that the server accepts, and finds those that it refuses.
 
-An error of PostgreSQL aborts its whole statement, and most errors do not say which row has caused them. So ranges of
-rows are applied in their order, each in a subtransaction, and a range that fails is bisected. The size of the ranges
-doubles after each success, so k refused rows among n cost O(k log(n / k)) attempts. The search runs in the server, in
-temporary functions: from the client, each attempt would cost several round trips.
+A PostgreSQL error aborts its whole statement, and most errors do not identify the row that caused them. So ranges of
+rows are applied in order, each in a subtransaction, and a range that fails is bisected. The size of the ranges doubles
+after each success, so k refused rows among n cost O(k log(n / k)) attempts. The search runs in the server, in temporary
+functions: from the client, each attempt would cost several round trips.
 
 Many committed subtransactions in one transaction slow down all sessions and replicas. So a search is rolled back, and
 the ranges that have succeeded are applied again, which leaves at most two subtransactions for each call.
@@ -105,7 +105,7 @@ def write_accepted_rows(
 ) -> Iterator[tuple[int, Refusal]]:
     """Writes pieces of CSV, and yields the refused rows by ascending index. The staging table must exist."""
     session.run(_create_functions(statements))
-    # An error that needs no row, such as that of a statement trigger, is no row's fault.
+    # Apply an empty range first, so that an error such as a statement trigger's is not blamed on a row.
     session.run("select pg_temp.mrcore_apply(null, 1, 0)")
     offset = 0
     for piece in pieces:
@@ -119,6 +119,7 @@ def write_accepted_rows(
 
 
 def _create_functions(statements: Statements) -> str:
+    """Returns the SQL that creates the temporary functions which apply ranges of rows and bisect failing ranges."""
     apply = _APPLY.format(
         rows=_RANGE, has_null_key=statements.has_null_key or "false", null_key=NULL_KEY, apply=statements.apply(_RANGE)
     )

@@ -1,7 +1,8 @@
-"""A connection to PostgreSQL whose transactions end even if the network turns silent, and whose errors are mrcore's.
+"""A PostgreSQL connection that detects an unresponsive server or network, and raises mrcore's errors.
 
-TCP keepalives do not notice a proxy or a frozen server that still acknowledges packets, and a time limit would also end
-a long upsert, again and again. So a thread asks the server, over a second connection, whether it is still at work.
+TCP keepalives do not detect a proxy or a frozen server that still acknowledges packets, and a fixed timeout would also
+abort a long upsert on every retry. So a watchdog thread asks the server, over a second connection, whether it is still
+executing the request.
 """
 
 from __future__ import annotations
@@ -26,13 +27,14 @@ if TYPE_CHECKING:
     from mrcore.connectors.postgres.address import Address
 
 SILENCE_S = 15.0
-"""How long a request may have no answer before the server is asked about it."""
+"""How long a request may make no progress before the watchdog probes the server."""
 STOPPING_SILENCE_S = 2.0
-"""The same for a stream that is to stop, which still lets a working server complete its commit."""
+"""Replaces ``SILENCE_S`` while the stream is stopping. A server that is working can still complete its commit."""
 POLL_S = 0.25
 
-# Local to the transaction, for connection poolers. A commit that a crash of the server takes back could be behind the
-# stream's checkpoint. The timeout ends the transaction of a suspended process that its successor may not terminate.
+# The settings are local to the transaction, because of connection poolers. Commits must be synchronous: if a server
+# crash undid one, the cursor could be older than the stream's checkpoint. The idle timeout ends the transaction of a
+# suspended process that its successor has no permission to terminate.
 _BEGIN = """begin isolation level read committed;
 select pg_backend_pid(), {expression}, set_config('timezone', 'UTC', true), set_config('jit', 'off', true),
 set_config('intervalstyle', 'postgres', true), set_config('standard_conforming_strings', 'on', true),
@@ -45,13 +47,14 @@ where pid = %s and state = 'active' and coalesce(wait_event_type, '') <> all(%s)
 _TRANSIENT = ("08", "40001", "40P01", "53100", "53200", "53300", "55P03", "57P0", "25006", "25P03", "25P04")
 """SQLSTATE prefixes: connections, deadlocks, resources, lock timeouts, shutdowns, and a server that is read-only."""
 ROW_FAULT = "^(?!0|2[^1-3]|2200H|3|4[02]|5|72|F0|HV|XX)|^5400[01]|^42501new row violates row-level security"
-"""Matches SQLSTATE and message of an error that a row causes, in Python and in SQL.
+"""Matches the SQLSTATE and message of an error that a row causes. It is used in Python and in SQL.
 
-A trigger may raise any code, so this lists the server's classes that are not about values. 2200H is an exhausted
-sequence, and 54000 and 54001 are a value that is too large or too deep. A policy has the code of a missing privilege.
+A trigger may raise any code, so the pattern excludes the server's classes that are not about values. 2200H is an
+exhausted sequence, and 54000 and 54001 are a value that is too large or too deep. A violation of row-level security has
+the same code as a missing privilege.
 """
 INPUT_FAULT = f"{ROW_FAULT}|^(42601|XX000)"
-"""The same while text is parsed, for which types such as tsvector and hstore have further codes."""
+"""Extends ``ROW_FAULT`` for parsing input text, where types such as tsvector and hstore raise further codes."""
 _REMEDIES = {
     "23505": "pass key= to upsert, or change the constraint",
     "23": "correct the row or change the constraint",
@@ -65,7 +68,7 @@ _REMEDIES = {
 
 
 class Refusal(NamedTuple):
-    """An error of the server that is no outage. ``code`` is its SQLSTATE."""
+    """A server error that is not an outage. ``code`` is its SQLSTATE."""
 
     code: str
     message: str
@@ -75,17 +78,17 @@ class Refusal(NamedTuple):
 
     def __str__(self) -> str:
         details = [one_line(text)[:300] for text in (self.detail, self.context) if text]
-        said = "; ".join([one_line(self.message), *details]).removesuffix(".")
+        description = "; ".join([one_line(self.message), *details]).removesuffix(".")
         remedy = next((text for prefix, text in _REMEDIES.items() if self.code.startswith(prefix)), "check the table")
-        return f"{shown(said)} (SQLSTATE {self.code}): {remedy}"
+        return f"{shown(description)} (SQLSTATE {self.code}): {remedy}"
 
 
 class Session:
-    """One connection.
+    """A PostgreSQL connection, with a watchdog that ends requests which hang.
 
     Args:
-        place: the table, for errors.
-        context: says when to wait no longer.
+        place: describes the table in error messages.
+        context: signals when the stream or job stops waiting.
 
     Attributes:
         row_fault: the error of the last transaction, if a row may have caused it.
@@ -106,7 +109,7 @@ class Session:
         To save round trips, it yields the value of an SQL expression, and the body's last request may commit.
 
         Raises:
-            Unavailable: it may succeed on a new connection.
+            Unavailable: a retry on a new connection may succeed.
             UsageError: the server has refused a statement or a row.
         """
         self.row_fault = None
@@ -137,7 +140,7 @@ class Session:
                 return results
 
     def run(self, statement: str, *parameters: object) -> Any:
-        """Runs statements, and returns psycopg's cursor. Without parameters, a ``%`` in them means nothing."""
+        """Runs statements, and returns psycopg's cursor. Without parameters, a ``%`` needs no escaping."""
         with self._watchdog.watching():
             return self._connection.execute(statement, parameters or None)
 
@@ -155,9 +158,9 @@ class Session:
         """Waits until libpq has sent its buffer, which would otherwise grow to the size of all rows."""
         libpq = self._connection.pgconn
         while libpq.flush():
-            waiting = select.poll()
-            waiting.register(libpq.socket, select.POLLIN | select.POLLOUT)
-            if any(events & ~select.POLLOUT for _, events in waiting.poll()):
+            poller = select.poll()
+            poller.register(libpq.socket, select.POLLIN | select.POLLOUT)
+            if any(events & ~select.POLLOUT for _, events in poller.poll()):
                 libpq.consume_input()
 
     def close(self) -> None:
@@ -166,32 +169,33 @@ class Session:
         self._connection.close()
 
     def _failure(self, error: Any) -> MrcoreError:
+        """Returns the mrcore error for a psycopg error, and sets ``row_fault`` if a row may have caused it."""
         code = error.sqlstate or ""
-        said = one_line(self._watchdog.verdict or error.diag.message_primary or error)
+        message = one_line(self._watchdog.verdict or error.diag.message_primary or error)
         if self._watchdog.verdict or code.startswith(_TRANSIENT) or (not code and self._connection.closed):
-            return Unavailable(f"PostgreSQL is unavailable: {self._address}: {shown(said)}")
+            return Unavailable(f"PostgreSQL is unavailable: {self._address}: {shown(message)}")
         if not code and isinstance(error, import_psycopg().OperationalError):
-            return Unavailable(f"lost the connection to PostgreSQL: {self._address}: {shown(said)}")
-        refusal = Refusal(code, said, error.diag.message_detail or "", context=error.diag.context or "")
-        if code and re.match(INPUT_FAULT, code + said):
+            return Unavailable(f"lost the connection to PostgreSQL: {self._address}: {shown(message)}")
+        refusal = Refusal(code, message, error.diag.message_detail or "", context=error.diag.context or "")
+        if code and re.match(INPUT_FAULT, code + message):
             self.row_fault = refusal
         return UsageError(f"PostgreSQL refused the write: {self._place}: {refusal}")
 
 
 class _Watchdog:
-    """Shuts down the socket of a connection that waits in vain, so that the waiting call fails.
+    """Shuts down the socket of a connection whose request hangs, so that the blocked call fails.
 
     Attributes:
-        backend: the process ID of the connection at the server.
-        verdict: why it has done so; empty: it has not.
+        backend: the process ID of the connection's backend on the server.
+        verdict: the reason for the shutdown; empty if there was none.
     """
 
     def __init__(self, address: Address, connection: Any, context: SinkContext) -> None:
         self._address = address
         self.backend = connection.info.backend_pid
-        self._socket = socket.socket(fileno=os.dup(connection.fileno()))  # libpq may close its own at any time
+        self._socket = socket.socket(fileno=os.dup(connection.fileno()))  # libpq may close its descriptor at any time
         self._context = context
-        self._since_s: float | None = None  # when the present request last made progress; None: there is none
+        self._since_s: float | None = None  # when the current request last made progress; None between requests
         self._lock = threading.Lock()
         self._is_closed = threading.Event()
         self.verdict = ""
@@ -209,6 +213,7 @@ class _Watchdog:
         self._since_s = time.monotonic()
 
     def _watch(self) -> None:
+        """Runs the watchdog thread: probes the server when a request stalls, and aborts if the probe hangs too."""
         probed_s = 0.0
         probe: threading.Thread | None = None
         while not self._is_closed.wait(POLL_S):
@@ -222,13 +227,13 @@ class _Watchdog:
             elif now_s - max(since_s, probed_s) >= (STOPPING_SILENCE_S if is_stopping else SILENCE_S):
                 probed_s = now_s
                 if probe is not None and probe.is_alive():
-                    self._cut("no answer, and none on a new connection")
+                    self._cut("no answer to the request, or on a new connection")
                     continue
                 probe = threading.Thread(target=self._probe, args=(since_s, is_stopping), daemon=True)
                 probe.start()
 
     def _probe(self, since_s: float, is_stopping: bool) -> None:
-        """Cuts the connection if the server is silent, or does not work on the request."""
+        """Aborts the connection if a second connection times out, or shows that the request is not being executed."""
         arguments = (self.backend, ["Client", "Lock"] if is_stopping else ["Client"])
         try:
             with self._address.connect() as connection:
@@ -237,15 +242,16 @@ class _Watchdog:
                         return
         except SilentServer:
             pass
-        except (MrcoreError, import_psycopg().Error):  # such as too many connections, which says nothing of this one
+        # Errors such as too many connections imply nothing about the watched connection.
+        except (MrcoreError, import_psycopg().Error):
             if not is_stopping:
                 return
         if self._since_s == since_s:
             self._cut(f"no answer for {time.monotonic() - since_s:.0f} s")
 
-    def _cut(self, verdict: str) -> None:
+    def _cut(self, reason: str) -> None:
         with self._lock, contextlib.suppress(OSError):
-            self.verdict = verdict
+            self.verdict = reason
             self._socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:

@@ -25,9 +25,9 @@ if TYPE_CHECKING:
 
 
 class PostgresSink(StreamSink):
-    """See :meth:`mrcore.Dataset.write_postgres`.
+    """The sink that implements :meth:`mrcore.Dataset.write_postgres`.
 
-    Its name has no host, user or password, because these change during the life of a stream. The cursor shows whether
+    Its name omits the host, user and password, because these may change while a stream exists. The cursor shows whether
     a server has the right data.
 
     Raises:
@@ -37,7 +37,7 @@ class PostgresSink(StreamSink):
     _session: Session | None = None
     _stream_id: str
     _statements: Statements
-    _table_version: object = None  # of the definition for which the statements were made
+    _table_version: object = None  # the version of the table definition that the statements were built for
     _cursor: StoredCursor
 
     def __init__(
@@ -53,7 +53,7 @@ class PostgresSink(StreamSink):
             if layout.key.count(name) > 1:
                 raise UsageError(f"key= has the column {name!r} twice: remove one")
         self.name = f"PostgreSQL table {table}" + (f" of {shown(address.database)}" if address.database else "")
-        self.ignores_order = not layout.key  # an append needs no merge of the parts of workers
+        self.ignores_order = not layout.key  # appending does not need the workers' parts to be merged in order
         self._address = address
         self._table = table
         self._place = f"{table} at {address}"
@@ -64,24 +64,26 @@ class PostgresSink(StreamSink):
         self._context = SinkContext()
 
     def setup(self, context: SinkContext) -> None:
-        """Adds the columns of updating results.
+        """Adds the extra columns of updating results, such as ``pane``, to the row layout.
 
         Raises:
-            UsageError: these need another key.
+            UsageError: the results are updated, and ``key=`` is missing or cannot identify their rows.
         """
-        given = self._given
-        known = {column.name: column for column in given.columns}
-        columns = tuple([known.get(one.name) or RowColumn(one.name, one.type) for one in context.columns])
-        optional = tuple([column.name for column in columns if column.name not in known])
+        user_layout = self._given
+        user_columns = {column.name: column for column in user_layout.columns}
+        columns = tuple(
+            [user_columns.get(column.name) or RowColumn(column.name, column.type) for column in context.columns]
+        )
+        optional = tuple([column.name for column in columns if column.name not in user_columns])
         self._context = context
-        self._layout = given._replace(columns=columns, optional=optional)
-        if context.is_updating and not given.key:
+        self._layout = user_layout._replace(columns=columns, optional=optional)
+        if context.is_updating and not user_layout.key:
             raise UsageError(
                 f"results that are updated need key=: {self._place}: name the columns that identify a row, such as "
                 "the window's start and those of group_by()"
             )
-        has_time = any(known[name].type == "timestamp" for name in given.key)
-        if REPLACES in optional and has_time and not any(bound in given.key for bound in BOUNDS):
+        has_time = any(user_columns[name].type == "timestamp" for name in user_layout.key)
+        if REPLACES in optional and has_time and not any(bound in user_layout.key for bound in BOUNDS):
             raise UsageError(
                 f"sessions that merge cannot be found by this key: {self._place}: keep the column {BOUNDS[0]!r} under "
                 "that name, and put it into key="
@@ -90,33 +92,35 @@ class PostgresSink(StreamSink):
     def open(self, stream_id: str) -> SinkCursor | None:
         """Connects, checks the table and the privileges, and returns the cursor.
 
-        A batch job only tries to create tables here. It does so for good in its commit, so a failure leaves nothing.
+        For a batch job, table creation is rolled back here and repeated in the commit, so a failed job leaves nothing.
         """
         self._stream_id = stream_id
         session = Session(self._address, self._place, self._context)
         self._session = session
         with locked_transaction(session, stream_id, self._context.check_held, commits=not self._context.is_batch):
-            found = self._prepare(session)
-            # Tables of one server keep their order, for foreign keys, under whatever address it is reached.
+            cursor = self._prepare(session)
+            # Sinks on one server commit in order, because of foreign keys. Its start time identifies it under any
+            # address.
             started_s = session.run("select extract(epoch from pg_postmaster_start_time())").fetchone()[0]
             self.commit_group = f"PostgreSQL server {started_s}"
-            if found is None and not self._context.is_batch and not self._layout.key:
+            if cursor is None and not self._context.is_batch and not self._layout.key:
                 self._note_other_streams()
             session.run("savepoint trial")
-            self._begin_epoch(session, found.epoch if found else 0, found or SinkCursor(0, ""))
+            self._begin_epoch(session, cursor.epoch if cursor else 0, cursor or SinkCursor(0, ""))
             self._write(session, (), 0)
             session.run("rollback to savepoint trial")
-        return found
+        return cursor
 
     def _note_other_streams(self) -> None:
+        """Warns if another stream has already written to the table, because rows may then be appended twice."""
         if others := self._cursor.other_streams(self._table.table):
             note(
-                f"{self._place} has rows of another stream ({shown(others[0])} in {CURSORS}), and this one begins "
-                "anew: if it replaces that one, rows that both read are appended twice"
+                f"{self._place} has rows of another stream ({shown(others[0])} in {CURSORS}), and this stream starts "
+                "from the beginning: if it replaces the other stream, rows that both read are appended twice"
             )
 
     def _prepare(self, session: Session) -> SinkCursor | None:
-        """Finds or creates the tables, makes the statements, and returns the cursor."""
+        """Finds or creates the target and cursor tables, builds the statements, and returns the stored cursor."""
         table = read_table(session, self._table)
         is_new = table is None
         if table is None:
@@ -124,20 +128,21 @@ class PostgresSink(StreamSink):
         self._fit(table)
         self._cursor = StoredCursor(session, table.name.schema, self._stream_id)
         self._cursor.create_table()
-        found = self._cursor.read()
-        if is_new and found is not None and found.epoch:
+        cursor = self._cursor.read()
+        if is_new and cursor is not None and cursor.epoch:
             raise UsageError(
-                f"the table is gone, but the stream has written the epochs up to {found.epoch} to it: {self._place}: "
-                "restore it; or create it yourself, to go on without these rows; or use a new state"
+                f"the table is gone, but the stream has written the epochs up to {cursor.epoch} to it: {self._place}: "
+                "restore it; or create it yourself, to continue without these rows; or use a new state"
             )
-        return found
+        return cursor
 
     def _fit(self, table: Table) -> None:
+        """Builds the statements for a table's definition. Raises UsageError if the rows cannot be written to it."""
         self._table_version = None
         self._statements = Statements(table, self._layout, self._place, is_batch=self._context.is_batch)
         if table.is_unlogged and not self._context.is_batch:
             raise UsageError(
-                f"the table is unlogged, so a crash of the server would empty it behind the stream's cursor: "
+                f"the table is unlogged, so a crash of the server would empty it but keep the stream's cursor: "
                 f"{self._place}: run: alter table {shown(table.name.sql)} set logged"
             )
 
@@ -151,7 +156,7 @@ class PostgresSink(StreamSink):
         return table
 
     def commit(self, epoch: int, previous: int, rows: EpochRows) -> None:
-        """Moves the cursor and writes the rows: all at once, or else those that the server accepts."""
+        """Advances the cursor and writes the rows in bulk. If a row causes an error, retries with the accepted rows."""
         session = self._session
         assert session is not None
         cursor = SinkCursor(epoch, rows.checksum)
@@ -161,12 +166,14 @@ class PostgresSink(StreamSink):
         except UsageError:
             if session.row_fault is None:
                 raise
-        self._table_version = None  # it does not cover domains and roles, whose change may refuse every row
+        # Reread the table: its version does not cover domains and roles, whose change may reject every row.
+        self._table_version = None
         self._try_commit(session, previous, cursor, rows, session.row_fault)
 
     def _try_commit(
         self, session: Session, previous: int, cursor: SinkCursor, rows: EpochRows, fault: Refusal | None
     ) -> None:
+        """Writes an epoch and its cursor in one transaction. With ``fault``, searches for the rows that caused it."""
         with locked_transaction(session, self._stream_id, self._context.check_held):
             if self._context.is_batch:
                 self._prepare(session)
@@ -179,30 +186,31 @@ class PostgresSink(StreamSink):
 
     def _begin_epoch(self, session: Session, previous: int, cursor: SinkCursor) -> None:
         """Moves the cursor, locks the table's definition and adapts to it, usually in one round trip."""
-        known = self._statements
-        name = known.table.name
-        moved, _, staging, version = session.fetch_each(
+        statements = self._statements
+        name = statements.table.name
+        cursor_rows, _, staging, version = session.fetch_each(
             [
                 self._cursor.move_statement(previous, cursor, self._table.table),
                 # This takes the lock of an INSERT. LOCK TABLE would refuse a role that has privileges on columns only.
                 f"explain insert into {name.sql} select where false",
                 # Behind a connection pooler, each transaction may be in another session.
-                f"select 1 where to_regclass({literal(known.staging)}) is not null",
+                f"select 1 where to_regclass({literal(statements.staging)}) is not null",
                 version_query(name),
             ]
         )
-        if not moved:
+        if not cursor_rows:
             raise Unavailable(f"the cursor of {self._stream_id} in {CURSORS} is no longer at epoch {previous}")
-        table = known.table if version == self._table_version else read_table(session, name)
+        table = statements.table if version == self._table_version else read_table(session, name)
         assert table is not None
-        if has_changed := table != known.table:
+        if has_changed := table != statements.table:
             self._fit(table)
-            session.run(f"drop table if exists {known.staging}, {self._statements.staging}")
+            session.run(f"drop table if exists {statements.staging}, {self._statements.staging}")
         self._table_version = version
         if (has_changed or not staging) and not self._statements.is_direct:
             session.run(self._statements.create_staging())
 
     def _text_of(self, rows: EpochRows) -> Iterator[bytes]:
+        """Returns the rows as blocks of CSV that are safe for ``COPY``."""
         pieces = rows.csv()
         columns = self._layout.columns
         if flag := self._layout.delete:
@@ -210,10 +218,13 @@ class PostgresSink(StreamSink):
             kept_fields = {names.index(name) for name in (flag, *self._layout.key, *self._layout.optional)}
             pieces = blank_deletions(pieces, names.index(flag), kept_fields)
         if self._replaces_invalid_text:
-            pieces = replace_invalid_text(pieces, [at for at, column in enumerate(columns) if column.type == "json"])
+            pieces = replace_invalid_text(
+                pieces, [index for index, column in enumerate(columns) if column.type == "json"]
+            )
         return quote_end_markers(pieces) if len(columns) == 1 else pieces
 
     def _write(self, session: Session, pieces: Iterable[bytes], count: int, *, commits: bool = False) -> None:
+        """Loads ``count`` CSV rows with ``COPY``, and applies them to the table if they went to the staging table."""
         statements = self._statements
         if (copied := session.copy(statements.copy, pieces)) != count:
             raise UsageError(
@@ -224,7 +235,7 @@ class PostgresSink(StreamSink):
             session.run(statements.apply(statements.staging) + ("; commit" if commits else ""))
 
     def _write_accepted(self, session: Session, rows: EpochRows, fault: Refusal | None) -> None:
-        """Writes the rows that the server accepts, and reports the others. ``fault`` is the error of all at once."""
+        """Writes the rows that the server accepts, and reports the others. ``fault`` is the error of the bulk write."""
         if not session.run(MAY_SEARCH).fetchone()[0]:
             raise UsageError(
                 f"PostgreSQL refused the write: {self._place}: {fault or 'a privilege is missing'}. To write or skip "

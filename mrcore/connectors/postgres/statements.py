@@ -1,4 +1,4 @@
-"""Fits the rows of a dataset to a table, and makes the statements that write them."""
+"""Checks that the rows of a dataset fit a table, and builds the SQL statements that write them."""
 
 from __future__ import annotations
 
@@ -19,19 +19,19 @@ if TYPE_CHECKING:
     from mrcore.connectors.postgres.tables import Table, TableName
 
 REPLACES = "replaces"
-_ENUMS = "E"  # their typcategory
+_ENUMS = "E"  # the typcategory of enum types
 NULL_KEY = "mrcore_null_key"  # the constraint of the staging table
 NULLS_NOT_DISTINCT_SINCE = 150000  # the server's version
 
 
 class RowLayout(NamedTuple):
-    """The rows that a sink gets.
+    """The layout of the rows that a sink receives.
 
     Attributes:
-        columns: in the order of the fields.
-        key: the columns of an upsert; empty: rows are appended.
+        columns: the columns, in the order of the CSV fields.
+        key: the key columns of an upsert; empty if rows are appended.
         optional: the columns that a stream adds to updating results. They are written only if the table has them.
-        delete: the bool column that marks deletions, which is not written; empty: there is none.
+        delete: the bool column that marks deletions, which is not written; empty if there is none.
     """
 
     columns: tuple[RowColumn, ...]
@@ -41,7 +41,7 @@ class RowLayout(NamedTuple):
 
     @property
     def stored(self) -> list[RowColumn]:
-        """The columns that a table may get."""
+        """The columns that may be written to a table: all except the deletion flag."""
         return [column for column in self.columns if column.name != self.delete]
 
 
@@ -52,12 +52,13 @@ class Statements:
         place: the table and its database, for errors.
 
     Attributes:
-        is_direct: ``copy`` writes to the table itself, and not to the staging table.
-        copy: takes the CSV.
-        staging: the name of a temporary table with the columns of the rows, and then their number. It changes with
-            the definition, so a session of a connection pooler never offers an outdated one.
-        has_null_key: the condition on a staged row that the table's index would not find its key; empty: never.
-        needs_single_rows: rows must be applied one by one, because the order of different keys matters.
+        is_direct: whether ``copy`` writes to the table itself rather than to the staging table.
+        copy: the ``COPY`` statement that loads the CSV.
+        staging: the name of a temporary table with the columns of the rows, followed by a row number. The name changes
+            with the definition, so a pooled session never supplies an outdated table.
+        has_null_key: the SQL condition for a staged row with a null key that the table's index cannot match; empty if
+            no row can have one.
+        needs_single_rows: whether rows must be applied one by one, because the order of different keys matters.
 
     Raises:
         UsageError: the rows do not fit the table.
@@ -79,7 +80,7 @@ class Statements:
         # COPY refuses a table with row-level security.
         self.is_direct = not layout.key and not any(self._conversions.values()) and table.policies is None
         targets = [table.columns[name] for name in self._conversions]
-        # A stream keeps its staging table, which spares the catalog, unless that would block a migration's DROP TYPE.
+        # A stream keeps its staging table to avoid catalog churn, unless that would block a migration's DROP TYPE.
         has_custom_key = any(table.columns[name].is_enum_or_domain for name in layout.key)
         self._keeps_staging = not (is_batch or self.is_direct or has_custom_key)
         definition = repr((layout, targets, self.has_null_key, self._keeps_staging))
@@ -115,7 +116,9 @@ class Statements:
         return text or quoted(name)
 
     def apply(self, source: str) -> str:
-        """Returns the statements that write the rows of a relation with the columns of the staging table."""
+        """Returns the SQL that inserts, upserts or deletes the rows of ``source``, which is shaped like the staging
+        table.
+        """
         layout = self._layout
         names = listed(self._conversions)
         values = [f"{self._value(column.name)} as {quoted(column.name)}" for column in layout.columns]
@@ -126,10 +129,10 @@ class Statements:
         if not layout.key:
             return f"{insert} {names} from {rows}"
         key = listed(layout.key)
-        others = [quoted(name) for name in self._conversions if name not in layout.key]
-        updates = ", ".join([f"{name} = excluded.{name}" for name in others])
+        value_columns = [quoted(name) for name in self._conversions if name not in layout.key]
+        updates = ", ".join([f"{name} = excluded.{name}" for name in value_columns])
         on_conflict = f"on conflict ({key}) do {f'update set {updates}' if updates else 'nothing'}"
-        # The order of the keys keeps two writers of one table from a deadlock, and the index's pages in the cache.
+        # Sorting by key prevents deadlocks between two writers of one table, and keeps the index's pages in the cache.
         order = f"order by {key}, {self._number} desc"
         merges_sessions = REPLACES in layout.optional and any(bound in layout.key for bound in BOUNDS)
         if not layout.delete and not merges_sessions:
@@ -140,7 +143,8 @@ class Statements:
             changes += f" union all {self._replaced_sessions(rows)}"
         latest = f"select distinct on ({key}) * from ({changes}) c {order}"
         upsert = f"{insert} {names} from ({latest}) s where not {self._is_deleted} {on_conflict}"
-        # A key that returns is deleted too, so the columns that only the table has do not depend on the epochs.
+        # A key that is reinserted in the same epoch is still deleted first, so that the columns which only the table
+        # has do not depend on the epoch boundaries.
         return f"{self._delete(f'(select {key} from ({changes}) c where {self._is_deleted}) r')}; {upsert}"
 
     def _replaced_sessions(self, rows: str) -> str:
@@ -163,13 +167,14 @@ class Statements:
         equal = {name: f"t.{quoted(name)} = r.{quoted(name)}" for name in self._layout.key}
         statements = f"{delete} {' and '.join(equal.values())}"
         if nullable := [name for name in equal if not self.table.columns[name].is_not_null]:
-            # No index serves IS NOT DISTINCT FROM. One serves this form less well than equality, so only nulls use it.
+            # IS NOT DISTINCT FROM cannot use an index. This form can, but less well than equality, so only null keys
+            # use it.
             for name in nullable:
                 equal[name] = f"({equal[name]} or t.{quoted(name)} is null and r.{quoted(name)} is null)"
             has_null = " or ".join([f"r.{quoted(name)} is null" for name in nullable])
             conditions = [f"exists (select from {keys} where {has_null})", f"({has_null})", *equal.values()]
             statements += f"; {delete} {' and '.join(conditions)}"
-        # The planner knows nothing of the temporary table, and would read the whole target in each epoch.
+        # The planner has no statistics for the temporary table, and would scan the whole target in each epoch.
         return (
             f"set local enable_hashjoin = off; set local enable_mergejoin = off; {statements}; "
             "set local enable_hashjoin = on; set local enable_mergejoin = on"
@@ -178,8 +183,8 @@ class Statements:
 
 def create_table(name: TableName, layout: RowLayout, server_version: int) -> str:
     """Returns the statement that creates a table for the rows."""
-    wanted = [one for one in layout.stored if one.name != REPLACES or one.name not in layout.optional]
-    parts = [f"{quoted(column.name)} {column.created}" for column in wanted]
+    columns = [column for column in layout.stored if column.name != REPLACES or column.name not in layout.optional]
+    parts = [f"{quoted(column.name)} {column.created}" for column in columns]
     if layout.key:  # group_by() keeps the null group, which a primary key would refuse
         kind = "unique nulls not distinct" if server_version >= NULLS_NOT_DISTINCT_SINCE else "primary key"
         parts.append(f"{kind} ({listed(layout.key)})")
@@ -187,24 +192,29 @@ def create_table(name: TableName, layout: RowLayout, server_version: int) -> str
 
 
 def _conversions(table: Table, layout: RowLayout, place: str) -> dict[str, str]:
-    """Returns the result of :func:`conversion` for each column that is written, or raises UsageError."""
+    """Returns the SQL :func:`conversion` of each column to write.
+
+    Raises UsageError if the rows do not fit the table.
+    """
     if table.kind not in ("r", "p"):
-        raise UsageError(f"not a table: {place}: name a table, and no view or foreign table")
+        raise UsageError(f"not a table: {place}: name a table, not a view or foreign table")
     if denied := table.denied(["INSERT", "SELECT", "DELETE"] if layout.delete else ["INSERT"]):
         raise UsageError(f"row-level security allows no {', '.join(denied)}: {place}: create a policy for this role")
-    written = [one for one in layout.stored if one.name in table.columns or one.name not in layout.optional]
-    names = [column.name for column in written]
-    both = f"the rows have {_named(names)}, and the table has {_named(list(table.columns))}"
+    written_columns = [
+        field for field in layout.stored if field.name in table.columns or field.name not in layout.optional
+    ]
+    names = [column.name for column in written_columns]
+    comparison = f"the rows have {_named(names)}, and the table has {_named(list(table.columns))}"
     if missing := [name for name in names if name not in table.columns]:
         remedy = "add the column to the table, or rename() or drop() it"
-        raise UsageError(f"the table has no column {_named(missing)}: {place}: {both}: {remedy}")
-    required = [one.name for one in table.columns.values() if one.is_not_null and not one.has_default]
+        raise UsageError(f"the table has no column {_named(missing)}: {place}: {comparison}: {remedy}")
+    required = [field.name for field in table.columns.values() if field.is_not_null and not field.has_default]
     may_only_delete = bool(layout.delete) and len(names) == len(layout.key)
     if (unfilled := [name for name in required if name not in names]) and not (table.has_triggers or may_only_delete):
         remedy = "add it with with_columns(), or give it a default"
-        raise UsageError(f"the table requires the column {_named(unfilled)}: {place}: {both}: {remedy}")
+        raise UsageError(f"the table requires the column {_named(unfilled)}: {place}: {comparison}: {remedy}")
     conversions = {}
-    for column in written:
+    for column in written_columns:
         target = table.columns[column.name]
         if target.is_generated:
             raise UsageError(f"the table generates the column {column.name!r} itself: {place}: drop() it")
@@ -223,20 +233,25 @@ def _named(names: Sequence[str]) -> str:
 
 
 def _has_null_key(table: Table, layout: RowLayout, place: str) -> str:
-    """Returns that attribute of :class:`Statements`, or raises UsageError if no index fits the key."""
+    """Returns the SQL condition for a staged row with a null key that the table's index cannot match, or ``""``.
+
+    Raises:
+        UsageError: no unique index has exactly the key columns.
+    """
     key = layout.key
-    fitting = [index for index in table.indexes if sorted(index.columns) == sorted(key)]
-    if not fitting:
-        found = " and on ".join([f"({_named(index.columns)})" for index in table.indexes])
+    key_indexes = [index for index in table.indexes if sorted(index.columns) == sorted(key)]
+    if not key_indexes:
+        existing = " and on ".join([f"({_named(index.columns)})" for index in table.indexes])
         raise UsageError(
-            f"no unique index fits key=({_named(key)}): {place}: the table has {f'one on {found}' if found else 'none'}"
-            f": change key=, or run: create unique index on {shown(table.name.sql)} ({shown(listed(key))})"
+            f"no unique index fits key=({_named(key)}): {place}: the table has "
+            f"{f'one on {existing}' if existing else 'none'}: change key=, or run: create unique index on "
+            f"{shown(table.name.sql)} ({shown(listed(key))})"
         )
     conditions = []
     for name in key:
         if table.columns[name].is_not_null:
             if layout.delete:  # the table itself refuses the other rows
                 conditions.append(f"{quoted(layout.delete)} and {quoted(name)} is null")
-        elif not any(index.nulls_are_equal for index in fitting):
+        elif not any(index.nulls_are_equal for index in key_indexes):
             conditions.append(f"{quoted(name)} is null")
     return " or ".join(conditions)

@@ -1,4 +1,4 @@
-"""Names of tables, and what the catalog says of them."""
+"""Quotes and parses table names, and reads table definitions from PostgreSQL's catalog."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 NAME_BYTES = 63
 
-# The bits 7 of tgtype are BEFORE INSERT FOR EACH ROW. The role 0 is PUBLIC.
+# tgtype & 7 = 7 means BEFORE INSERT FOR EACH ROW. Role 0 is PUBLIC.
 _TABLE = """select n.nspname, c.relkind, c.relpersistence = 'u',
 c.relhastriggers and (c.relkind = 'p' or exists (select from pg_trigger where tgrelid = c.oid and tgtype & 7 = 7)),
 exists (select from pg_constraint where conrelid = c.oid and confrelid = c.oid and confdeltype in ('c', 'n', 'd')),
@@ -59,26 +59,26 @@ _VERSION = """select oid, xmin::text, row_security_active(oid), array(
 
 
 def quoted(name: str) -> str:
-    """Returns a name as an identifier of SQL."""
+    """Returns a name as a quoted SQL identifier."""
     return '"' + name.replace('"', '""') + '"'
 
 
 def literal(text: str) -> str:
-    """Returns text as a constant of SQL, for a request with several statements, which cannot have parameters."""
+    """Returns text as an SQL string literal, for requests with several statements, which cannot have parameters."""
     return "E'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
 def listed(names: Iterable[str]) -> str:
-    """Returns names as identifiers with commas."""
+    """Returns names as a comma-separated list of quoted SQL identifiers."""
     return ", ".join(map(quoted, names))
 
 
-def check_name(name: str, what: str) -> None:
-    """Refuses a name that PostgreSQL cannot have, or would shorten silently."""
+def check_name(name: str, kind: str) -> None:
+    """Raises UsageError for a name that PostgreSQL does not allow, or would truncate silently."""
     if not name or "\0" in name or _has_surrogates(name):
-        raise UsageError(f"invalid name of a PostgreSQL {what}: {name!r}: choose another")
+        raise UsageError(f"invalid name of a PostgreSQL {kind}: {name!r}: choose another")
     if len(name.encode()) > NAME_BYTES:
-        raise UsageError(f"name of a PostgreSQL {what} is too long: {name!r}: use at most {NAME_BYTES} bytes")
+        raise UsageError(f"name of a PostgreSQL {kind} is too long: {name!r}: use at most {NAME_BYTES} bytes")
 
 
 def _has_surrogates(name: str) -> bool:
@@ -86,7 +86,7 @@ def _has_surrogates(name: str) -> bool:
 
 
 class TableName(NamedTuple):
-    """The name of a table. An empty ``schema`` leaves that to the search path."""
+    """The name of a table. If ``schema`` is empty, the search path determines it."""
 
     schema: str
     table: str
@@ -114,10 +114,10 @@ class TableColumn(NamedTuple):
     """A column of a table.
 
     Attributes:
-        declared: its type, as SQL.
-        base: the same without a domain or a length, so that a cast to it shortens nothing.
+        declared: the declared type, as SQL.
+        base: that type without a domain or a length, so that a cast to it truncates nothing.
         type_name, category: ``typname`` and ``typcategory`` of ``base``.
-        element: ``typname`` of the elements of an array; else empty.
+        element: ``typname`` of the elements of an array; otherwise empty.
     """
 
     name: str
@@ -141,11 +141,11 @@ class UniqueIndex(NamedTuple):
 
 
 class Table(NamedTuple):
-    """A relation that exists. Its ``name`` has a schema, and ``kind`` is ``relkind``.
+    """The definition of an existing relation. Its ``name`` includes the schema, and ``kind`` is ``relkind``.
 
     Attributes:
-        has_triggers: a trigger may fill the columns of a new row.
-        cascades_to_itself: deleting a row may delete or change other rows of it, through a foreign key.
+        has_triggers: whether a trigger may fill the columns of a new row.
+        cascades_to_itself: whether deleting a row may delete or change other rows of the table, through a foreign key.
         policies: ``polcmd`` of the permissive policies for this role; None if row-level security does not apply.
     """
 
@@ -166,7 +166,7 @@ class Table(NamedTuple):
 
 
 def read_table(session: Session, name: TableName) -> Table | None:
-    """Returns what the catalog says of a table; None if there is none."""
+    """Returns a table's definition from the catalog, or None if the table does not exist."""
     queries = [query.format(oid=_oid_of(name)) for query in (_TABLE, _COLUMNS, _UNIQUE)]
     table_rows, column_rows, index_rows = session.fetch_each(queries)
     if not table_rows:
