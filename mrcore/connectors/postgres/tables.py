@@ -94,7 +94,11 @@ class TableName(NamedTuple):
     @classmethod
     def parse(cls, given: object) -> TableName:
         """Returns the name for ``"table"``, ``"schema.table"`` or ``("schema", "table")``, or raises UsageError."""
-        parts = given.split(".") if isinstance(given, str) else list(given) if isinstance(given, tuple | list) else []
+        parts: list[str] = []
+        if isinstance(given, str):
+            parts = given.split(".")
+        elif isinstance(given, tuple | list):
+            parts = list(given)
         if len(parts) not in (1, 2) or not all(isinstance(part, str) for part in parts):
             remedy = "write 'table' or 'schema.table', or ('schema', 'table') if a name has a dot"
             raise UsageError(f"invalid name of a PostgreSQL table: {given!r}: {remedy}")
