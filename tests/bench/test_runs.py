@@ -98,8 +98,8 @@ def test_a_function_that_cannot_run():
         ("", 2, "either paths or a command"),
         ("wordcount in", 2, "put -- before it"),
         ("--peer p=cat in", 2, "needs one job"),
-        ("-- head in", 2, "no batch job"),
-        ("-- bench in", 2, "no batch job"),
+        ("-- head in", 2, "does not run a local batch job"),
+        ("-- bench in", 2, "does not run a local batch job"),
         ("-- wordcount", 2, "standard input"),
         ("-- wordcount pipe", 2, "cannot read pipe"),
         ("-- wordcount gone", 3, "gone"),
@@ -113,7 +113,7 @@ def test_a_function_that_cannot_run():
         ("--peer p=a --peer p=b -- index in", 2, "two peers"),
         ("-o in/r -- index in", 2, "would change the input"),
         ("--tmp in -- index in", 2, "would change the input"),
-        ("-o a.gz/r -- index in", 4, "no writable directory"),
+        ("-o a.gz/r -- index in", 4, "not a writable directory"),
         ("-o . -- index in", 4, "a report exists"),
         ("--baseline bench.json -- index in", 3, "not a report of version 1"),
         ("--memory 1MiB -- wordcount in", 5, "wordcount, -j 1, 1MiB failed with status 5"),
@@ -155,4 +155,4 @@ def test_paths_alone_run_the_standard_jobs(name, capsys):
     jobs = [result["setting"]["job"] for result in json.loads(Path("r/bench.json").read_text())["results"]]
     assert jobs[4:] == (["ngrams -n 2", "index"] if is_text else [])
     for text in capsys.readouterr().err, Path("r/bench.json").read_text(), Path("r/bench.html").read_text():
-        assert ("each line for a document" in text) == is_text
+        assert ("each line as a document" in text) == is_text

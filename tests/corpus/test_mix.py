@@ -93,7 +93,7 @@ def test_each_text_is_tokenized_once(tokenizer, monkeypatch):
             3,
             "code has 280 tokens, so its share needs 7.14 epochs, and at most 4 are allowed",
         ),
-        ("web code=1 --tokens 1K", 2, "a source without a weight: web"),
+        ("web code=1 --tokens 1K", 2, "source has no weight: web"),
         ("web=0 code=1 --tokens 1K", 2, "the weight of web must be a positive number"),
         ("web=1 --tokens many", 2, "500M or 10B"),
         ("web=1 empty=1 --tokens 1K", 3, "a source of the mix has no tokens: empty"),

@@ -50,7 +50,7 @@ def shell(shell):
         (f"convert --create -o {TOPIC} a.csv", "--create applies only to -o postgresql://"),
         (f"convert --overwrite -o {DATABASE} --table t a.csv", "--overwrite applies only to files, not to a database"),
         (f"convert --to parquet -o {TOPIC} a.csv", "--to parquet applies only to files"),
-        (f"convert --delivery exactly-once -o {TOPIC} a.csv", "a batch job writes to a topic at least once"),
+        (f"convert --delivery exactly-once -o {TOPIC} a.csv", "supports only at-least-once delivery"),
         (f"convert -o {DATABASE} a.csv", "--table NAME"),
         (f"convert -o {DATABASE}/t a.csv", "--table NAME"),
         (f"distinct -o {TOPIC} a.csv", "add --values"),

@@ -216,4 +216,4 @@ def test_logs_say_what_of_them_cannot_be_read(jobs, capsys):
     (jobs / "logs" / "w0.log").unlink()
     (jobs / "logs" / "w0.log").mkdir()
     assert run_logs(Namespace(job=jobs.name, task=None, failed=False), set()) == 0
-    assert f"mrcore: damaged: job {jobs.name}: logs: the log of w0 is not a file" in capsys.readouterr().err
+    assert f"mrcore: damaged record: job {jobs.name}: logs: the log of w0 is not a file" in capsys.readouterr().err

@@ -93,7 +93,7 @@ def test_top(shell, text, args):
     [
         (("top",), "required: K"),
         (("top", "0", "x"), "top out of range: 0"),
-        (("top", "x"), "needs their number first"),
+        (("top", "x"), "must be the number of words to print"),
         (("top", "9" * 30, "x"), "top out of range"),
         (("top", "1", "--min-count", "2", "x"), "--min-count"),
         (("top", "1", "--single", "x"), "--single"),

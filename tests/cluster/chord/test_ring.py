@@ -129,7 +129,7 @@ def test_a_node_whose_successors_are_all_dead_says_that_it_is_out():
 
 
 def test_a_ring_needs_more_hosts_than_may_die():
-    with pytest.raises(UsageError, match="3 members on 3 hosts: it needs 4 members on 4 hosts"):
+    with pytest.raises(UsageError, match="3 members on 3 hosts, but it needs 4 members on 4 hosts"):
         ChordConfig().check_first(tuple(make_member(name, name, 1) for name in "abc"))
     twice = tuple(make_member(f"{name}{number}", name, 1) for name in "abcd" for number in (1, 2))
     with pytest.raises(UsageError, match="more than 1 members"):

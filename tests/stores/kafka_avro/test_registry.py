@@ -68,9 +68,9 @@ def test_refused_and_silent_connections_are_outages_and_the_next_url_is_tried(re
     [
         (401, mr.AuthenticationError, "login refused"),
         (403, mr.AuthenticationError, "not authorized"),
-        (404, mr.InputError, "not the answer of a schema registry"),
-        (lambda handler: handler.reply(200, b"<html>"), mr.InputError, "not the answer of a schema registry"),
-        (lambda handler: handler.reply(200, b" " * (9 << 20)), mr.InputError, "over 8 MiB"),
+        (404, mr.InputError, "not from a schema registry"),
+        (lambda handler: handler.reply(200, b"<html>"), mr.InputError, "not from a schema registry"),
+        (lambda handler: handler.reply(200, b" " * (9 << 20)), mr.InputError, "larger than 8 MiB"),
     ],
 )
 def test_a_wrong_answer_ends_the_stream(logs, registry, got, state, fault, kind, text):
