@@ -1,7 +1,17 @@
 """Runs jobs on Dask or Ray, which provide the slots for mrcore's own workers.
 
-mrcore's coordinator runs in the driver. A worker of ours runs beside each worker of the engine, and takes memory that
-the engine does not count. These workers start anew for each run of a job. Rejected alternatives:
+mrcore's coordinator runs in the driver, unlike in a standing cluster. An mrcore worker runs next to each worker of the
+engine, and uses memory that the engine does not account for. These workers are started afresh for each run of a job.
+
+Start with ``cluster``, which sets everything up, and ``pool``, the interface to an engine.
+
+- In the driver: ``executor`` and ``resumable_executor`` run the job; ``nodes`` and ``relay`` manage the workers;
+  ``worker_dialler`` and ``tunnel`` connect to them.
+- Engine adapters: ``dask_pool`` and ``ray_pool``, selected by ``engines``.
+- On each node: ``node_end`` starts the worker process, ``node_agent``; ``slot_gate`` and ``slots`` tie its attempts to
+  the engine's slots; ``attempt_log`` preserves outputs for a resumed run.
+
+Rejected alternatives:
 
 - If the engine scheduled tasks, there would be three sets of retry rules to test.
 - Attempts inside the engine's tasks could not be stopped, and a crash would kill the engine's worker.

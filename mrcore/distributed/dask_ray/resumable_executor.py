@@ -1,11 +1,11 @@
 """The executor of a resumable job on Dask or Ray, whose coordinator is lost with its driver.
 
 A resumed run submits every step again, and the attempts in the workers' logs count as committed from the start
-(:mod:`mrcore.distributed.dask_ray.attempt_log`). So the new coordinator knows how each output was made, and recomputes
-one that turns out to be gone. A copy of the journal in the store would lack the tasks that finished last.
+(:mod:`mrcore.distributed.dask_ray.attempt_log`). The new coordinator therefore knows how each output was produced, and
+can recompute any that are missing. A copy of the journal in the store would lack the tasks that finished last.
 
-A step is named by a digest of its code and its specs, which include the names of the outputs that it reads. So no
-attempt counts for a step that is planned differently, or that reads one which is.
+A step is named by a digest of its code and its specs, which include the names of the outputs that it reads. Attempts
+are therefore never reused if their step, or any step upstream of it, is planned differently.
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ _DEPTH_MAX = 12  # only expressions are nested deeper, and they may be too deep 
 
 
 def handover_of(folder: bytes, *, is_of_store: bool) -> Handover:
-    """Returns what the workers must know of the run that begins in a work folder.
+    """Returns the handover information for the workers of the run that is starting in a job's work directory.
 
-    The folder of an output in a store has the same name on all machines.
+    For an output in an object store, the directory has the same base name on all machines.
     """
     output = os.path.basename(folder) if is_of_store else os.fsencode(os.uname().nodename) + os.path.realpath(folder)
     return Handover(*next_run(folder), xxh3_64_hexdigest(output))
@@ -59,8 +59,8 @@ class ResumableExecutor(ForeignExecutor):
     """Names steps by their content, and keeps the outputs that a later run would read again.
 
     Args:
-        stage_digests: from the job's identity.
-        folder_lasts: the next run has this driver's folder, so workers may move outputs there.
+        stage_digests: the digest of each stage, from the job's identity.
+        folder_lasts: whether the next run can access this driver's directory, so that workers may move outputs there.
     """
 
     def __init__(
@@ -77,18 +77,19 @@ class ResumableExecutor(ForeignExecutor):
         super().__init__(engine, place, retries, record, task)
         self._stage_digests = stage_digests
         self._packer.shares_folder = folder_lasts
-        # The next run reads again what this driver reads, so the outputs of these steps stay until the job ends.
+        # The next run rereads the outputs that this driver reads, so these steps are kept until the job ends.
         self._fetched_steps: set[str] = set()
-        self._moved_steps: set[str] = set()  # those whose only copy may be in the driver's folder
+        self._moved_steps: set[str] = set()  # steps whose outputs may exist only in the driver's directory
 
     def __exit__(self, *error: object) -> None:
-        self._leave(Keeping.WAITING, rests=True)  # unless the engine keeps the workers, the outputs go with them
+        self._leave(Keeping.WAITING, rests=True)  # the outputs are deleted with the workers, unless those are kept
 
     def is_done(self, number: int) -> bool:
-        """Returns False, so that no step is left out."""
+        """Returns False, because a resumed run submits every step again."""
         return False
 
     def _begin(self, name: str, step: Step, watcher: Watcher, runs: tuple[str, int] | None = None) -> StepTasks | None:
+        """Starts a step under a name that includes a digest of its contents."""
         parsed = re.fullmatch(r"(.+-p)(\d+)(?:r\d+)?(m*)", name)
         assert parsed is not None
         stage = self._stage_digests[int(parsed[2]) % len(self._stage_digests)]
@@ -101,17 +102,17 @@ class ResumableExecutor(ForeignExecutor):
         return super()._begin(name, step, watcher, runs)
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.fetch`."""
+        """Fetches outputs into the driver's directory, and keeps their steps until the job ends."""
         paths = list(outputs)
         for path in paths:
             if _step_of(path) in self._reads and os.fsdecode(os.path.basename(path)) not in self._packer.here:
                 self._fetched_steps.add(_step_of(path))
-                with contextlib.suppress(FileNotFoundError):  # an earlier run's copy may be of another attempt
+                with contextlib.suppress(FileNotFoundError):  # an earlier run's copy may be from another attempt
                     os.unlink(path)
         super().fetch(paths)
 
     def remove(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.remove`."""
+        """Removes outputs, except those whose only copy may be in the driver's directory."""
         super().remove([path for path in outputs if _step_of(path) not in self._moved_steps])
 
     def _give_up(self, tasks: StepTasks) -> None:
@@ -128,7 +129,11 @@ def _step_of(path: bytes) -> str:
 
 
 def _essence(value: object, depth: int, digests: dict[int, bytes]) -> object:
-    """Returns a value of a spec, or its digest without incidental fields. One that specs share is visited once."""
+    """Returns a digest of a tuple, byte string or struct in a spec, ignoring fields that vary between runs.
+
+    Other values, and values nested too deeply, are returned unchanged. ``digests`` caches by ``id``, so an object that
+    several specs share is visited once.
+    """
     if not isinstance(value, tuple | bytes | msgspec.Struct) or depth > _DEPTH_MAX:
         return value
     if id(value) not in digests:

@@ -1,11 +1,12 @@
-"""Lets attempts begin when the engine has a slot for them: the link of a worker on Dask or Ray.
+"""The coordinator link of a worker on Dask or Ray, which delays each attempt until the engine grants a slot.
 
-For attempts that the coordinator starts here, the gate asks for tasks of the engine, which the driver submits
-(:mod:`mrcore.distributed.dask_ray.slots`). Such a task connects to this gate as soon as the engine runs it, and ends
-when the gate closes the connection. Each has the name of the attempt that needs it, but any attempt may use the slot.
+For the attempts that the coordinator starts here, the gate requests engine tasks, which the driver submits
+(:mod:`mrcore.distributed.dask_ray.slots`). Such a task connects to the gate as soon as the engine runs it, and ends
+when the gate closes the connection. Each task is named after the attempt that needed it, but any attempt may use the
+slot.
 
-A slot stays here for attempts that follow each other without a pause, because an engine takes longer for a task than
-we do for a short attempt. After :data:`SHARED_S`, it goes back to the engine, so that others get their turn.
+A slot is reused for back-to-back attempts, because the engine's overhead per task exceeds the duration of a short
+attempt. After :data:`SHARED_S`, the slot is returned to the engine, so that other users get their turn.
 """
 
 from __future__ import annotations
@@ -32,9 +33,9 @@ if TYPE_CHECKING:
     from mrcore.net.reconnecting import Dial
 
 SHARED_S = 1.0
-"""Attempts begin in a slot for so long."""
+"""How long after a slot was granted new attempts may still start in it."""
 PAUSE_S = 0.05
-"""How long a slot waits for an attempt: enough for a message to the driver and back."""
+"""How long an idle slot waits for another attempt: enough for a round trip to the driver."""
 
 
 class _Slot(NamedTuple):
@@ -52,13 +53,13 @@ class _Slot(NamedTuple):
 
 
 class SlotGate(CoordinatorLink):
-    """See the module. All calls are made on the thread of the loop.
+    """A coordinator link that holds attempts back until they have a slot. Used only on the event loop thread.
 
     Args:
-        loop, facts, owner, dial: see the base class. The engine has as many slots here as ``facts`` says.
-        folder: where tasks of the engine connect.
-        ask: takes the name for a task that the engine is to run here.
-        log: takes the finished attempts of a resumable job.
+        loop, facts, owner, dial: see the base class. ``facts.slots`` is the engine's slot count on this node.
+        folder: the directory of the socket that the engine's tasks connect to.
+        ask: requests an engine task with the given name on this node.
+        log: records the finished attempts of a resumable job.
     """
 
     def __init__(
@@ -73,17 +74,17 @@ class SlotGate(CoordinatorLink):
     ) -> None:
         self._log = log
         self._ask = ask
-        self._asked = 0  # tasks that have not come yet
-        self._names: Counter[AttemptId] = Counter()  # of attempts that wait, and how many tasks have had them
-        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # without a slot, and what was said of them
+        self._asked = 0  # requested tasks that have not connected yet
+        self._names: Counter[AttemptId] = Counter()  # the number of tasks named after each waiting attempt
+        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # queued messages of attempts without a slot
         self._busy: dict[AttemptId, _Slot] = {}
-        self._idle: dict[_Slot, float] = {}  # slots without an attempt, and until when they wait for one
+        self._idle: dict[_Slot, float] = {}  # when each idle slot will be released
         self._listener = listen(folder)
         loop.soon(lambda: loop.watch(self._listener.fileno(), select.POLLIN, lambda mask: self._accept()))
         super().__init__(loop, facts, owner, dial)
 
     def say(self, message: wire.FromWorker) -> None:
-        """Sends a message. With the end of an attempt, its slot is free."""
+        """Sends a message to the coordinator. If it reports the end of an attempt, frees that attempt's slot."""
         if self._log is not None and isinstance(message, wire.AttemptFinished):
             self._log.append(message, self._facts.name)
         super().say(message)
@@ -91,7 +92,7 @@ class SlotGate(CoordinatorLink):
             self._offer(self._busy.pop(message.attempt))
 
     def close(self, reason: str = "") -> None:
-        """Says goodbye, and gives all slots back."""
+        """Closes the link and the listener, and returns all slots to the engine."""
         super().close(reason)
         self._loop.watch(self._listener.fileno(), 0)
         self._listener.close()
@@ -102,9 +103,9 @@ class SlotGate(CoordinatorLink):
         return [*(RunningAttempt(attempt, 0) for attempt in self._held), *self._owner.running()]
 
     def _deliver(self, message: wire.FromCoordinator) -> None:
-        """Passes a message on, unless it is about an attempt without a slot."""
+        """Forwards a message to the worker, or queues it if its attempt is still waiting for a slot."""
         if isinstance(message, wire.ForgetJob) and self._log is not None and message.job in self._log.inherited_steps:
-            return  # the coordinator also says this of a step that its driver has yet to submit
+            return  # the coordinator also sends this for a step that the driver has not resubmitted yet
         attempt = getattr(message, "attempt", None)
         if isinstance(message, wire.StartAttempt) and attempt not in self._busy:
             self._held.setdefault(message.attempt, []).append(message)
@@ -115,21 +116,26 @@ class SlotGate(CoordinatorLink):
             self._owner.take(message)
         elif isinstance(message, wire.CancelAttempt):
             self._release(message.attempt)
-            self.say(wire.AttemptFailed(message.attempt, 1, FailureClass.CANCELLED, "MrcoreError", "it never started"))
+            self.say(
+                wire.AttemptFailed(
+                    message.attempt, 1, FailureClass.CANCELLED, "MrcoreError", "the attempt never started"
+                )
+            )
         else:
             self._held[attempt].append(message)
 
     def _abort_attempts(self) -> None:
-        """Ends all attempts."""
+        """Aborts all attempts and returns their slots to the engine."""
         self._owner.lose_lease()
         self._give_back()
 
     # ---- slots ----------------------------------------------------------------------------------
 
     def _accept(self) -> None:
+        """Accepts a connection from an engine task, which grants one slot."""
         try:
             peer, _ = self._listener.accept()
-        except OSError:  # it has gone again
+        except OSError:  # the task has already disconnected
             return
         peer.setblocking(False)
         if is_ours(peer):
@@ -139,7 +145,7 @@ class SlotGate(CoordinatorLink):
             peer.close()
 
     def _offer(self, slot: _Slot) -> None:
-        """Gives a slot to the attempt that has waited longest."""
+        """Assigns a free slot to the longest-waiting attempt, keeps it idle briefly, or releases it if expired."""
         now = time.monotonic()
         if now - slot.since > SHARED_S or not slot.is_held():
             slot.peer.close()
@@ -153,13 +159,14 @@ class SlotGate(CoordinatorLink):
         self._ask_for_missing()
 
     def _release(self, attempt: AttemptId) -> list[wire.FromCoordinator]:
+        """Removes an attempt from the waiting list, and returns its queued messages."""
         del self._names[attempt]
         return self._held.pop(attempt)
 
     def _ask_for_missing(self) -> None:
-        """Asks for tasks until there will be one for each attempt that waits, or all slots are ours."""
-        wanted = min(len(self._held), self._facts.slots - len(self._busy) - len(self._idle))
-        while self._asked < wanted:
+        """Requests one engine task for each waiting attempt, up to the node's slot count."""
+        needed = min(len(self._held), self._facts.slots - len(self._busy) - len(self._idle))
+        while self._asked < needed:
             attempt = min(self._held, key=self._names.__getitem__)
             number = self._names[attempt]
             self._names[attempt] += 1
@@ -169,22 +176,22 @@ class SlotGate(CoordinatorLink):
     def _give_back(self) -> None:
         for slot in (*self._busy.values(), *self._idle):
             slot.peer.close()
-        for known in (self._held, self._names, self._busy, self._idle):
-            known.clear()
+        for table in (self._held, self._names, self._busy, self._idle):
+            table.clear()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until a slot has waited long enough, or the link has something to do."""
-        waits = [max(0.0, until - time.monotonic()) for until in self._idle.values()]
+        """The number of seconds until an idle slot expires or the link has work to do."""
+        waits = [max(0.0, deadline - time.monotonic()) for deadline in self._idle.values()]
         if (link_s := super().timeout_s) is not None:
             waits.append(link_s)
         return min(waits, default=None)
 
     def work(self, now_ns: int) -> None:
-        """Gives slots back for which no attempt has come, and keeps the link up."""
-        for slot in [slot for slot, until in self._idle.items() if until <= time.monotonic()]:
+        """Releases idle slots that have expired, and maintains the link."""
+        for slot in [slot for slot, deadline in self._idle.items() if deadline <= time.monotonic()]:
             del self._idle[slot]
             slot.peer.close()
         super().work(now_ns)

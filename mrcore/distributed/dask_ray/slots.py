@@ -1,6 +1,6 @@
-"""The task that another engine runs for us: it holds a slot of the engine while attempts run.
+"""The Dask or Ray task that occupies one of the engine's slots while attempts run.
 
-The attempts themselves run in child processes of our own worker on that node, which listens in its folder.
+The attempts themselves run in child processes of the node's mrcore worker, which listens on a socket in its directory.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ from mrcore.net.unix_socket import connect
 
 
 def hold_slot(folder: bytes) -> None:
-    """Lets our worker on this machine run an attempt at a time, and returns when it no longer needs the slot.
+    """Grants the local mrcore worker one slot, and blocks until the worker releases it.
 
     Args:
-        folder: of the worker.
+        folder: the worker's directory.
 
     Raises:
         OSError: the worker is gone.

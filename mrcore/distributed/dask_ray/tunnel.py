@@ -1,7 +1,7 @@
-"""Leads connections from this machine to a port of a worker, through calls of the engine.
+"""Tunnels local TCP connections to a worker's port through Dask or Ray calls.
 
-For a driver that reaches the engine's address, but not its nodes: a laptop at home, for example. What goes through is
-protected as on a network, because both ends of each connection prove who they are behind the tunnel.
+This serves a driver that can reach the engine's address but not its nodes, such as a laptop at home. Tunnelled traffic
+is as secure as direct traffic, because each connection is authenticated end to end.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 
 class Tunnel:
-    """See the module. It lives on the event loop of the pool.
+    """Forwards local ports to the mrcore worker on one node. Used only on the pool's event loop.
 
     Args:
         pool: the engine.
-        node: has the worker.
+        node: the name of the worker's node.
     """
 
     def __init__(self, pool: ForeignPool, node: str) -> None:
@@ -33,39 +33,40 @@ class Tunnel:
         self._running: dict[asyncio.Task[None], None] = {}
 
     async def lead_to(self, port: int) -> int:
-        """Returns a port of this machine that leads to one of the worker."""
+        """Opens a local port that forwards to the given port of the worker, and returns its number."""
 
         async def lead(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             task = asyncio.current_task()
             assert task is not None
             self._running[task] = None
-            with contextlib.suppress(Exception, asyncio.CancelledError):  # whoever has connected tries again
+            with contextlib.suppress(Exception, asyncio.CancelledError):  # the client will reconnect
                 await self._lead(reader, writer, port)
             writer.close()
             del self._running[task]
 
         server = await asyncio.start_server(lead, "127.0.0.1", 0, limit=PIECE_BYTES)
         self._servers.append(server)
-        found: int = server.sockets[0].getsockname()[1]
-        return found
+        local_port: int = server.sockets[0].getsockname()[1]
+        return local_port
 
     def close(self) -> None:
-        """Ends all connections."""
+        """Closes all local ports and connections."""
         for server in self._servers:
             server.close()
         for task in list(self._running):
             task.cancel()
 
     async def _lead(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, port: int) -> None:
+        """Copies bytes in both directions between a local connection and the worker, until either side closes."""
         stream = next(self._streams)
         await self._pool.call(self._node, "open_stream", stream, port)
-        there = asyncio.create_task(self._give(stream, reader))
-        back = asyncio.create_task(self._take(stream, writer))
+        upstream = asyncio.create_task(self._give(stream, reader))
+        downstream = asyncio.create_task(self._take(stream, writer))
         try:
-            await asyncio.wait([there, back], return_when=asyncio.FIRST_COMPLETED)
+            await asyncio.wait([upstream, downstream], return_when=asyncio.FIRST_COMPLETED)
         finally:
-            there.cancel()
-            back.cancel()
+            upstream.cancel()
+            downstream.cancel()
             await self._pool.call(self._node, "close_stream", stream)
 
     async def _give(self, stream: int, reader: asyncio.StreamReader) -> None:

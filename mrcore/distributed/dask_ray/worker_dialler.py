@@ -1,4 +1,4 @@
-"""Keeps a worker that waits for its driver connected to the coordinator in this process, through all breaks."""
+"""Connects the coordinator in this process to a listening worker, and reconnects whenever the connection breaks."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ _LOOK_S = 0.25
 
 
 class WorkerDialler:
-    """See the module. It works on the thread of the server's loop until it is closed; any thread may do both.
+    """Dials one worker on the server's event loop until closed. Any thread may create or close it.
 
     Args:
-        server: has the coordinator.
-        tokens: has one that the worker knows.
-        name: of the worker.
-        address: where it waits.
+        server: the coordinator's server.
+        tokens: supplies a token that the worker accepts.
+        name: the worker's name.
+        address: where the worker listens.
     """
 
     def __init__(self, server: ClusterServer, tokens: TokenSource, name: str, address: Address) -> None:
@@ -37,11 +37,11 @@ class WorkerDialler:
 
     @property
     def is_connected(self) -> bool:
-        """Whether the worker was there at the last look."""
+        """Whether the worker was connected at the last poll."""
         return self._connection is not None
 
     def close(self) -> None:
-        """Dials no more. A connection ends with the worker."""
+        """Stops dialling. An existing connection stays open until the worker exits."""
         self._server.loop.soon(self._close)
 
     def _close(self) -> None:
@@ -49,6 +49,7 @@ class WorkerDialler:
         self._redialler.close()
 
     def _connected(self, known: Known) -> None:
+        """Hands a new connection to the coordinator, as if the worker had dialled it."""
         self._connection = known.connection
         self._server.admit(known._replace(peer=known.peer._replace(role=Role.WORKER, identity=self._name)))
 
@@ -59,16 +60,16 @@ class WorkerDialler:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds between two looks."""
+        """The number of seconds until the next poll."""
         timeout_s = self._redialler.timeout_s
         return _LOOK_S if timeout_s is None else min(timeout_s, _LOOK_S)
 
     def work(self, now_ns: int) -> None:
-        """Notices the end of a connection, and dials."""
+        """Detects a closed connection, and redials."""
         if self._connection is not None and self._connection.end is not None:
             self._connection = None
             self._redialler.again()
         self._redialler.tick(now_ns)
 
     def leave(self, error: BaseException | None) -> None:
-        """Does nothing: the coordinator tells of the end of its thread."""
+        """Does nothing, because the coordinator reports the end of its own thread."""

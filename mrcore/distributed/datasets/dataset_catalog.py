@@ -1,7 +1,7 @@
-"""The coordinator's part in datasets: who may write which name, which datasets there are, and where their parts are.
+"""The coordinator's catalog of datasets: name claims, committed datasets and the locations of their parts.
 
-Only the journal says which datasets there are. A claim to a name is kept in memory: it saves a second driver the work,
-and if the coordinator has forgotten it, the journal still decides who gets the name.
+The journal alone determines which datasets exist. A claim on a name is kept only in memory, to save a second driver
+from wasted work. If the coordinator loses a claim, the journal still decides which driver gets the name.
 """
 
 from __future__ import annotations
@@ -36,19 +36,19 @@ if TYPE_CHECKING:
 
 CLAIM_S = 30.0
 ANSWER_S = 5.0
-"""A driver that waits for copies hears after this time how many are left, and asks again."""
+"""A driver that is waiting for replication gets a progress report after this time, and then asks again."""
 REMOVED_MAX = 10_000
 PENDING_MAX = 1000
 HELD_MAX = 1 << 22
 LISTED_S = 10.0
-"""After this time, a worker has named all of its parts."""
+"""The time allowed for a worker to report all of its parts."""
 LOOK_S = 0.02
-"""How long datasets are looked after at a time. The others have their turn in the next round."""
-TAKERS_MAX = 32  # workers that take parts from one driver
+"""The time budget for dataset maintenance per tick. The remaining datasets are handled in the next tick."""
+TAKERS_MAX = 32  # the number of workers to which one driver uploads parts
 
 
 class Addressed(Protocol):
-    """The connection of a worker."""
+    """A worker's connection, which knows the addresses of the worker's data port."""
 
     addresses: tuple[str, ...]
 
@@ -59,13 +59,13 @@ class _Claim(NamedTuple):
 
 
 class _Pending:
-    """A dataset that a driver wants committed.
+    """A dataset whose commit a driver has requested.
 
     Attributes:
-        tell: takes the answer that is due; None: the driver has it, and will ask again.
-        record: what is on its way into the journal.
-        refused: parts whose outputs could not be linked.
-        why: the last worker could not make a part.
+        tell: sends the outstanding reply. None if the driver has been answered and will ask again.
+        record: the commit record, once it is being written to the journal.
+        refused: the parts that could not be linked from task outputs.
+        why: the latest reason why a worker could not create a part.
     """
 
     def __init__(self, message: wire.CommitDataset, key: bytes) -> None:
@@ -80,14 +80,14 @@ class _Pending:
 
 
 class DatasetCatalog:
-    """The catalog of a cluster's datasets. All calls are made on the thread of the coordinator.
+    """The catalog of a cluster's datasets. Used only on the coordinator's thread.
 
     Args:
-        coordinator: has the journal, and the connections of workers.
-        ends: connections of workers by name.
-        secret: the keys of datasets are made from it.
-        note: takes lines for the log.
-        clock: tells the time.
+        coordinator: writes the journal and sends messages to workers.
+        ends: the workers' connections, by name.
+        secret: the secret from which dataset keys are derived.
+        note: writes a line to the log.
+        clock: the source of time.
     """
 
     def __init__(
@@ -103,43 +103,44 @@ class DatasetCatalog:
         self._secret = secret
         self._note = note
         self._time = clock
-        self._written = dict(coordinator.scheduler.ledger.datasets)  # what is durable
-        self._names = {one.id: name for name, one in self._written.items()}
-        self._kept = {one.id: self._wanted_of(one) for one in self._written.values()}
+        self._written = dict(coordinator.scheduler.ledger.datasets)  # durably committed datasets, by name
+        self._names = {record.id: name for name, record in self._written.items()}
+        self._kept = {record.id: self._wanted_of(record) for record in self._written.values()}
         self._claims: dict[str, _Claim] = {}
         self._pending: dict[str, _Pending] = {}  # by the dataset's id
-        self._removals: dict[str, Tell] = {}  # by the dataset's id, who waits until that is durable
-        self._removed: dict[str, None] = {}  # of late, so that workers that were away hear it when they come back
+        self._removals: dict[str, Tell] = {}  # by dataset id, the reply to send once the removal is durable
+        self._removed: dict[str, None] = {}  # recently removed datasets, so that returning workers drop them too
         self._orphans = Orphans(note)
         self._upkeep = PartUpkeep(coordinator.say, self._time.monotonic())
-        self._due = dict.fromkeys(self._kept)  # datasets of which parts need a look
-        self._next_round = math.inf  # when all need one
+        self._due = dict.fromkeys(self._kept)  # datasets with parts that need checking
+        self._next_round = math.inf  # when to recheck all datasets
 
     def _key(self, dataset: str) -> bytes:
         return hmac.digest(self._secret, b"dataset" + dataset.encode(), hashlib.sha256)
 
     def _tell_key(self, worker: str, dataset: str) -> None:
+        """Sends a worker a dataset's key, and whether the dataset is committed or still accepts uploads."""
         self._coordinator.say(worker, wire.TakeParts(dataset, self._key(dataset), dataset in self._kept))
 
-    # ---- what workers say -------------------------------------------------------------------------
+    # ---- reports from workers -------------------------------------------------------------------------
 
     def hear(self, worker: str, news: wire.DatasetNews) -> None:
-        """Takes what a worker says of the parts on its disk."""
+        """Handles a worker's report of parts that were added to or lost from its disk."""
         now = self._time.monotonic()
         if isinstance(news, wire.PartGone):
-            if self._upkeep.drop(worker, news.dataset, news.part, now) and (one := self._pending.get(news.dataset)):
-                one.refused[news.part] = None
-                one.why = f"{worker}: {news.reason}"
-            kept = self._kept.get(news.dataset)
-            if kept is not None and not self._upkeep.places.sound(news.dataset, news.part, kept.parts):
+            if self._upkeep.drop(worker, news.dataset, news.part, now) and (pending := self._pending.get(news.dataset)):
+                pending.refused[news.part] = None
+                pending.why = f"{worker}: {news.reason}"
+            target = self._kept.get(news.dataset)
+            if target is not None and not self._upkeep.places.sound(news.dataset, news.part, target.parts):
                 name = self._names[news.dataset]
                 self._note(f"dataset {name}: no intact copy of part {news.part} is left: {worker}: {news.reason}")
             return self._stir(news.dataset, news.part)
         if news.is_first:
             self._upkeep.begin_anew(worker)
-            self._next_round = now + LISTED_S  # it may not have all that it had
+            self._next_round = now + LISTED_S  # the worker may have lost some parts
         if self._upkeep.places.counts[worker] > HELD_MAX:
-            raise ProtocolError("it has more parts of datasets than can be")
+            raise ProtocolError("the worker reported more dataset parts than the limit allows")
         for part in news.added:
             self._add(worker, part)
         for dataset in dict.fromkeys([part.dataset for part in news.added if not part.owner]):
@@ -148,153 +149,162 @@ class DatasetCatalog:
         return None
 
     def _add(self, worker: str, part: wire.HeldPart) -> None:
-        wanted = self._wanted(part.dataset)
-        if part.dataset in self._removed or (wanted is not None and part.part >= len(wanted.parts)):
+        """Records a part that a worker holds. Has obsolete parts deleted, and ignores those of other clusters."""
+        target = self._wanted(part.dataset)
+        if part.dataset in self._removed or (target is not None and part.part >= len(target.parts)):
             return self._coordinator.say(worker, wire.DropParts(part.dataset, (part.part,)))
-        if wanted is None and part.owner != wire.owner_mark(self._key(part.dataset)):
+        if target is None and part.owner != wire.owner_mark(self._key(part.dataset)):
             return self._orphans.leave(worker, part.dataset)
-        # What a driver says of parts may change until the dataset is written. So they are compared when that is due.
-        is_known = part.dataset in self._kept and wanted is not None and is_sound(part, wanted.parts)
+        # The driver may change a part's size and checksum until the commit, so uncommitted parts are compared later.
+        matches_journal = part.dataset in self._kept and target is not None and is_sound(part, target.parts)
         if part.is_damaged and part.dataset in self._names:
             self._note(f"dataset {self._names[part.dataset]}: the copy of part {part.part} on {worker} is damaged")
-        self._upkeep.add(worker, part, is_known=is_known)
+        self._upkeep.add(worker, part, is_known=matches_journal)
         return self._stir(part.dataset, part.part)
 
     def _wanted(self, dataset: str) -> Wanted | None:
+        """Returns the replication target of a pending or committed dataset, or None if it is unknown."""
         pending = self._pending.get(dataset)
         return self._kept.get(dataset) if pending is None else pending.wanted
 
-    def _wanted_of(self, one: DatasetWritten) -> Wanted:
-        return Wanted(one.id, self._key(one.id), one.replicas, _PartList(one.parts))
+    def _wanted_of(self, record: DatasetWritten) -> Wanted:
+        return Wanted(record.id, self._key(record.id), record.replicas, _PartList(record.parts))
 
     def _stir(self, dataset: str, part: int) -> None:
-        """Notes that something about a part has changed."""
-        if (wanted := self._wanted(dataset)) is not None:
-            wanted.stir(part)
+        """Schedules a replication check of a part whose state has changed."""
+        if (target := self._wanted(dataset)) is not None:
+            target.stir(part)
             if dataset in self._kept:
                 self._due[dataset] = None
 
-    # ---- what drivers ask ---------------------------------------------------------------------------
+    # ---- requests from drivers ---------------------------------------------------------------------------
 
     def ask(self, question: wire.DatasetQuestion, tell: Tell) -> None:
-        """Answers a driver, now or later."""
+        """Handles a driver's dataset request, and replies through ``tell``, possibly later."""
         match question:
             case wire.ClaimDataset():
                 tell(self._claim(question))
             case wire.CommitDataset():
                 self._commit(question, tell)
             case wire.FindDataset():
-                one = self._written.get(question.name)
+                record = self._written.get(question.name)
                 unknown = wire.DatasetFound("", 0, b"", (), (), (), _unknown(question.name))
-                tell(unknown if one is None else _describe_parts(one, self._key(one.id), self._upkeep))
+                tell(unknown if record is None else _describe_parts(record, self._key(record.id), self._upkeep))
             case wire.ListDatasets():
                 summaries = [_summarize(dataset, self._upkeep) for _, dataset in sorted(self._written.items())]
                 tell(wire.DatasetsSeen(tuple(summaries)))
             case wire.RemoveDataset():
-                known = self._coordinator.scheduler.ledger.datasets.get(question.name)
-                if known is None or question.dataset not in ("", known.id):
+                existing = self._coordinator.scheduler.ledger.datasets.get(question.name)
+                if existing is None or question.dataset not in ("", existing.id):
                     return tell(wire.DatasetRemoved(_unknown(question.name)))
-                self._removals[known.id] = tell
+                self._removals[existing.id] = tell
                 self._coordinator.keep(DatasetRemoved(question.name))
         return None
 
     def _why_taken(self, name: str, dataset: str, *, replaces: bool) -> str:
-        """Returns why a driver cannot have a name; else it has it from now on."""
+        """Claims a name for a dataset and returns "", or returns an error message if the name is taken."""
         now = self._time.monotonic()
         claim = self._claims.get(name)
-        known = self._coordinator.scheduler.ledger.datasets.get(name)
-        if known is not None and known.id != dataset and not replaces:
+        existing = self._coordinator.scheduler.ledger.datasets.get(name)
+        if existing is not None and existing.id != dataset and not replaces:
             return f"dataset exists: {name}: name another one, or remove it with 'mrcore cluster rm {name}'"
         if claim is not None and claim.dataset != dataset and now < claim.until:
-            return f"somebody else writes the dataset {name} now: name another one, or wait"
+            return f"another driver is writing the dataset {name}: choose another name, or wait"
         self._claims[name] = _Claim(dataset, now + CLAIM_S)
         return ""
 
     def _claim(self, message: wire.ClaimDataset) -> wire.DatasetClaimed:
+        """Takes, renews or releases a claim on a name. A granted claim returns the key and workers for uploads."""
         claim = self._claims.get(message.name)
         if message.is_over:
             if claim is not None and claim.dataset == message.dataset:
                 del self._claims[message.name]
             pending = self._pending.get(message.dataset)
-            is_on_its_way = pending is not None and pending.record is not None  # into the journal: nothing stops that
-            if message.dataset not in self._names and not is_on_its_way:
+            is_committing = pending is not None and pending.record is not None  # a journal write cannot be cancelled
+            if message.dataset not in self._names and not is_committing:
                 self._pending.pop(message.dataset, None)
                 self._drop(message.dataset)
             return wire.DatasetClaimed(b"", ())
-        if why := self._why_taken(message.name, message.dataset, replaces=message.replaces):
-            return wire.DatasetClaimed(b"", (), why)
+        if error := self._why_taken(message.name, message.dataset, replaces=message.replaces):
+            return wire.DatasetClaimed(b"", (), error)
         self._meet()
         key = self._key(message.dataset)
         present = self._upkeep.present
         counts = self._upkeep.places.counts
-        takers = sorted(present, key=lambda name: (counts[name], name))[:TAKERS_MAX]
-        for name in takers:
+        upload_targets = sorted(present, key=lambda name: (counts[name], name))[:TAKERS_MAX]
+        for name in upload_targets:
             self._tell_key(name, message.dataset)
-        return wire.DatasetClaimed(key, tuple([present[name] for name in takers]))
+        return wire.DatasetClaimed(key, tuple([present[name] for name in upload_targets]))
 
     def _commit(self, message: wire.CommitDataset, tell: Tell) -> None:
-        known = self._written.get(message.name)
+        """Validates a commit request, and starts or continues replicating the dataset. Safe to repeat."""
+        existing = self._written.get(message.name)
         is_past = message.dataset in self._coordinator.scheduler.ledger.past  # written, and removed since
-        if is_past or (known is not None and known.id == message.dataset):
+        if is_past or (existing is not None and existing.id == message.dataset):
             return tell(wire.DatasetProgress(True, (), self._upkeep.hosts()))
         names = [part.name for part in message.parts]
-        why = self._why_taken(message.name, message.dataset, replaces=message.replaces)
-        if not why and len(set(names)) < len(names):
-            why = "two parts of a dataset have the same name: give them others"
-        if why:
-            return tell(wire.DatasetProgress(False, error=why))
+        error = self._why_taken(message.name, message.dataset, replaces=message.replaces)
+        if not error and len(set(names)) < len(names):
+            error = "two parts of a dataset have the same name: give each part a unique name"
+        if error:
+            return tell(wire.DatasetProgress(False, error=error))
         pending = self._pending.get(message.dataset)
-        before = pending
-        if before is None and len(self._pending) >= PENDING_MAX:
-            return tell(wire.DatasetProgress(False, error="too many datasets are written at a time: try again later"))
+        previous = pending
+        if previous is None and len(self._pending) >= PENDING_MAX:
+            return tell(
+                wire.DatasetProgress(False, error="too many datasets are being written at a time: try again later")
+            )
         if pending is None or pending.record is None:
             pending = _Pending(message, self._key(message.dataset))
             self._pending[message.dataset] = pending
-            pending.why = "" if before is None else before.why
+            pending.why = "" if previous is None else previous.why
         pending.tell = tell
         pending.until = self._time.monotonic() + ANSWER_S
         self._meet()
         return self._go_on(pending)
 
     def holders(self, name: str) -> dict[str, tuple[str, ...]]:
-        """Returns by the names of a dataset's parts the workers that have them."""
-        one = self._written.get(name)
-        if one is None:
+        """Returns a map from each part name of a dataset to the workers that hold the part."""
+        record = self._written.get(name)
+        if record is None:
             return {}
-        return {part.name: self._upkeep.places.holders(one.id, at) for at, part in enumerate(one.parts)}
+        return {part.name: self._upkeep.places.holders(record.id, number) for number, part in enumerate(record.parts)}
 
     # ---- commits ------------------------------------------------------------------------------------
 
     def _go_on(self, pending: _Pending) -> None:
-        """Has copies made of what a driver wants committed, and commits it when there are enough."""
+        """Replicates a pending dataset's parts, and commits it once each has enough replicas.
+
+        Until then, reports progress to the driver when a reply is due.
+        """
         if pending.record is not None:
             return
         now = self._time.monotonic()
-        wanted = pending.wanted
+        target = pending.wanted
         upkeep = self._upkeep
-        missing = upkeep.look_after(wanted, now, is_written=False, make=lambda number: self._link(pending, number))
-        # A worker may not have said yet that it has what a driver has just sent.
-        is_sure = any(wanted.parts[number].output for number in missing)
-        left = len(wanted.due)
-        is_ready = not left and bool(upkeep.present)
+        missing = upkeep.look_after(target, now, is_written=False, make=lambda number: self._link(pending, number))
+        # Only a missing task output is certainly lost. A part that was just uploaded may not be reported yet.
+        is_output_lost = any(target.parts[number].output for number in missing)
+        remaining = len(target.due)
+        is_ready = not remaining and bool(upkeep.present)
         if is_ready and not pending.is_trial:
             parts = [
-                DatasetPart(one.name, one.size_bytes, int.from_bytes(one.check, "big"), one.packing)
-                for one in wanted.parts
+                DatasetPart(part.name, part.size_bytes, int.from_bytes(part.check, "big"), part.packing)
+                for part in target.parts
             ]
             pending.record = DatasetWritten(
-                pending.name, wanted.dataset, wanted.replicas, self._time.time_ns() // 1_000_000, tuple(parts)
+                pending.name, target.dataset, target.replicas, self._time.time_ns() // 1_000_000, tuple(parts)
             )
-            if pending.name in self._coordinator.scheduler.ledger.datasets:  # it takes its place, in the same batch
+            if pending.name in self._coordinator.scheduler.ledger.datasets:  # replace the old dataset in the same batch
                 self._coordinator.keep(DatasetRemoved(pending.name))
             self._coordinator.keep(pending.record)
-        elif pending.tell is not None and (is_ready or is_sure or now >= pending.until):
-            why = clipped(pending.why, TEXT_MAX)
-            pending.tell(wire.DatasetProgress(False, tuple(missing), upkeep.hosts(), left, reason=why))
+        elif pending.tell is not None and (is_ready or is_output_lost or now >= pending.until):
+            reason = clipped(pending.why, TEXT_MAX)
+            pending.tell(wire.DatasetProgress(False, tuple(missing), upkeep.hosts(), remaining, reason=reason))
             pending.tell = None
 
     def _link(self, pending: _Pending, number: int) -> bool:
-        """Has a worker take the output of an attempt for a part; returns whether somebody makes the part."""
+        """Orders a worker to hard-link a task's output as a part. Returns False if the output cannot be used."""
         dataset = pending.wanted.dataset
         facts = pending.wanted.parts[number]
         if not facts.output or number in pending.refused:
@@ -303,21 +313,21 @@ class DatasetCatalog:
         if output is None or not output.holder:
             return False
         if output.holder not in self._upkeep.present:
-            return True  # it comes back, or the scheduler gives the output up
+            return True  # either the worker returns, or the scheduler declares the output lost
         key = pending.wanted.key
         link = wire.LinkPart(dataset, key, number, str(output.attempt), facts.size_bytes, facts.check)
         self._upkeep.order(output.holder, link, number)
         return True
 
     def _output(self, name: str) -> Output | None:
-        """Returns the committed output of a task, if it is there."""
+        """Returns the committed output of the named task, or None if there is none."""
         try:
             return self._coordinator.scheduler.committed(parse_task(name))
         except ValueError:
             return None
 
     def _drop(self, dataset: str) -> None:
-        """Has all workers remove their parts of a dataset."""
+        """Orders all workers to delete their parts of a dataset."""
         self._removed[dataset] = None
         if len(self._removed) > REMOVED_MAX:
             del self._removed[next(iter(self._removed))]
@@ -325,44 +335,46 @@ class DatasetCatalog:
             self._coordinator.say(worker, wire.DropParts(dataset))
 
     def durable(self, record: DatasetWritten | DatasetRemoved) -> None:
-        """Takes note that the journal has a record."""
+        """Applies a commit or removal that has become durable, and replies to the waiting driver."""
         if isinstance(record, DatasetWritten):
             self._written[record.name] = record
             self._names[record.id] = record.name
             self._kept[record.id] = self._wanted_of(record)
             self._due[record.id] = None
             self._claims.pop(record.name, None)
-            for worker in self._upkeep.present:  # all who read it get the key, and each coordinator has it
+            # Close the dataset to uploads, because every reader gets its key, and every coordinator has it.
+            for worker in self._upkeep.present:
                 self._tell_key(worker, record.id)
             pending = self._pending.pop(record.id, None)
             if pending is not None and pending.tell is not None:
                 pending.tell(wire.DatasetProgress(True, (), self._upkeep.hosts()))
             return
-        gone = self._written.pop(record.name)
-        del self._names[gone.id], self._kept[gone.id]
-        self._drop(gone.id)
-        if (tell := self._removals.pop(gone.id, None)) is not None:
-            tell(wire.DatasetRemoved())
+        removed = self._written.pop(record.name)
+        del self._names[removed.id], self._kept[removed.id]
+        self._drop(removed.id)
+        if (reply := self._removals.pop(removed.id, None)) is not None:
+            reply(wire.DatasetRemoved())
 
-    # ---- time -----------------------------------------------------------------------------------------
+    # ---- periodic work --------------------------------------------------------------------------------
 
     def _meet(self) -> None:
+        """Updates the set of available workers, and schedules all parts for a check if it has changed."""
         present = {
-            one.name: wire.Holder(one.name, one.host, self._ends[one.name].addresses)
-            for one in self._coordinator.scheduler.workers()
-            if one.state not in GONE and one.name in self._ends and self._ends[one.name].addresses
+            worker.name: wire.Holder(worker.name, worker.host, self._ends[worker.name].addresses)
+            for worker in self._coordinator.scheduler.workers()
+            if worker.state not in GONE and worker.name in self._ends and self._ends[worker.name].addresses
         }
         if self._upkeep.meet(present, self._time.monotonic()):
             self._stir_all()
 
     def _stir_all(self) -> None:
-        """Has all parts looked at."""
-        for wanted in (*self._kept.values(), *[one.wanted for one in self._pending.values()]):
-            wanted.stir_all()
+        """Schedules a replication check of every part of every dataset."""
+        for target in (*self._kept.values(), *[pending.wanted for pending in self._pending.values()]):
+            target.stir_all()
         self._due = dict.fromkeys(self._kept)
 
     def look(self) -> None:
-        """Does what is due. It is to be called a few times a second."""
+        """Advances pending commits, repairs replication and removes orphans. Call it a few times a second."""
         self._meet()
         now = self._time.monotonic()
         if now >= self._next_round:
@@ -377,19 +389,19 @@ class DatasetCatalog:
             if self._time.monotonic() - now >= LOOK_S:
                 break
             del self._due[dataset]
-            if (wanted := self._kept.get(dataset)) is not None:
-                self._upkeep.look_after(wanted, now)
-                if wanted.due:
-                    self._due[dataset] = None  # behind the others
+            if (target := self._kept.get(dataset)) is not None:
+                self._upkeep.look_after(target, now)
+                if target.due:
+                    self._due[dataset] = None  # requeue after the other datasets
         self._remove_orphans(now)
 
     def _remove_orphans(self, now: float) -> None:
-        """Removes parts of datasets whose drivers have gone before they were written."""
-        claimed = {one.dataset for one in self._claims.values()}
+        """Deletes the parts of datasets whose drivers disappeared before the commit."""
+        claimed = {claim.dataset for claim in self._claims.values()}
         unknown = [
-            one
-            for one in self._upkeep.places.datasets()
-            if one not in self._names and one not in claimed and one not in self._pending
+            dataset
+            for dataset in self._upkeep.places.datasets()
+            if dataset not in self._names and dataset not in claimed and dataset not in self._pending
         ]
         self._claims = {name: claim for name, claim in self._claims.items() if now < claim.until}
         for dataset in self._orphans.look(unknown, now):
@@ -400,7 +412,7 @@ class DatasetCatalog:
 
 
 class _PartList(Sequence[wire.PartFacts]):
-    """The parts of a written dataset as messages have them, each made when somebody needs it."""
+    """A lazy view of a committed dataset's parts in their wire format."""
 
     def __init__(self, parts: tuple[DatasetPart, ...]) -> None:
         self._parts = parts
@@ -414,25 +426,25 @@ class _PartList(Sequence[wire.PartFacts]):
 
 
 def _describe_parts(dataset: DatasetWritten, key: bytes, upkeep: PartUpkeep) -> wire.DatasetFound:
-    """Returns the parts of a dataset with all that give them: those that are there now first."""
+    """Returns a dataset's parts with the workers that serve each one, connected workers first."""
     facts = _PartList(dataset.parts)
-    numbers = dict[str, int]()
-    places = list[tuple[int, ...]]()
+    holder_indexes = dict[str, int]()
+    part_holders = list[tuple[int, ...]]()
     for part in range(len(dataset.parts)):
         holders = [worker for worker in upkeep.places.givers(dataset.id, part, facts) if upkeep.know(worker)]
         holders.sort(key=lambda worker: worker not in upkeep.present)
-        places.append(tuple([numbers.setdefault(worker, len(numbers)) for worker in holders]))
-    known = [holder for holder in map(upkeep.know, numbers) if holder is not None]
-    return wire.DatasetFound(dataset.id, dataset.written_ms, key, tuple(facts), tuple(known), tuple(places))
+        part_holders.append(tuple([holder_indexes.setdefault(worker, len(holder_indexes)) for worker in holders]))
+    all_holders = [holder for holder in map(upkeep.know, holder_indexes) if holder is not None]
+    return wire.DatasetFound(dataset.id, dataset.written_ms, key, tuple(facts), tuple(all_holders), tuple(part_holders))
 
 
 def _summarize(dataset: DatasetWritten, upkeep: PartUpkeep) -> wire.SeenDataset:
-    """Returns a dataset as a list of them has it."""
+    """Returns the entry for a dataset in the dataset listing."""
     facts = _PartList(dataset.parts)
     copies = [upkeep.copies(dataset.id, part, facts) for part in range(len(dataset.parts))]
-    least = min(copies, default=dataset.replicas)
+    min_replicas = min(copies, default=dataset.replicas)
     size = sum(part.size_bytes for part in dataset.parts)
-    return wire.SeenDataset(dataset.name, dataset.written_ms, len(dataset.parts), size, dataset.replicas, least)
+    return wire.SeenDataset(dataset.name, dataset.written_ms, len(dataset.parts), size, dataset.replicas, min_replicas)
 
 
 def _unknown(name: str) -> str:

@@ -1,7 +1,7 @@
-"""Has every replica of a dataset verified by its worker, and waits for the repair of damaged ones.
+"""Verifies every replica of a dataset on its worker, and waits for corrupt ones to be repaired.
 
-A worker verifies the blocks in which it counts a byte, so a count checks a replica without sending it. The worker
-reports damage to the coordinator, which has the replica repaired from the others.
+A worker verifies each block's checksum when it is asked to count a byte value, so a count request checks a replica
+without transferring it. The worker reports corruption to the coordinator, which repairs the replica from the others.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
 ANSWER_S = 30.0
 REPAIR_S = AWAY_S + 30.0
 """How long repairs may make no progress. A coordinator that has just started orders none for a while."""
-_REPAIR_BYTES_PER_S = 10 << 20  # at least
-_RANGE_BYTES = 64 << 20  # of one request, which a slow disk reads before the connection counts as silent
+_REPAIR_BYTES_PER_S = 10 << 20  # the slowest repair rate that the timeout allows for
+_RANGE_BYTES = 64 << 20  # per request; small enough for a slow disk to read before the connection times out
 _WORKERS_AT_ONCE = 64
 _PAUSE_S_MAX = 5.0
 _TELL_S = 5.0
@@ -39,12 +39,12 @@ Replicas = dict[Holder, State]
 
 
 class Finding(NamedTuple):
-    """A part that is not as it should be, or was not.
+    """A part that was corrupt, unreachable or under-replicated when it was checked.
 
     Attributes:
-        damaged_on, unreachable_on: the hosts of such replicas, before any repair.
-        intact: on how many hosts it is intact now.
-        is_repaired: it is intact on enough hosts again.
+        damaged_on, unreachable_on: the hosts with a corrupt or unreachable replica, before any repair.
+        intact: the number of hosts that have an intact replica now.
+        is_repaired: whether the part was corrupt and is now intact on enough hosts.
     """
 
     part: str
@@ -55,10 +55,10 @@ class Finding(NamedTuple):
 
 
 class CheckedDataset(NamedTuple):
-    """What a check has found.
+    """The result of checking a dataset.
 
     Attributes:
-        replicas: of all parts together, as many as were verified.
+        replicas: the total number of replicas that were verified.
     """
 
     name: str
@@ -68,103 +68,109 @@ class CheckedDataset(NamedTuple):
 
 
 def check_dataset(cluster: Cluster, name: str, wanted_replicas: int) -> CheckedDataset:
-    """See the module.
+    """Verifies all replicas of a dataset, waits for repairs, and returns the problems found.
 
     Args:
-        wanted_replicas: on how many hosts each part should be.
+        wanted_replicas: the number of hosts that should hold each part.
 
     Raises:
         InputError: there is no such dataset.
     """
-    found = _find(cluster, name)
-    before = _verify(found, range(len(found.parts)))
+    dataset = _find(cluster, name)
+    before = _verify(dataset, range(len(dataset.parts)))
     faulty = [
         number
         for number, replicas in before.items()
         if _intact_hosts(replicas) < wanted_replicas or set(replicas.values()) != {"intact"}
     ]
-    after = _await_repairs(cluster, name, found, {number: before[number] for number in faulty})
+    after = _await_repairs(cluster, name, dataset, {number: before[number] for number in faulty})
     findings = []
     for number in faulty:
         damaged_on = _hosts_with(before[number], "damaged")
         intact = _intact_hosts(after[number])
         is_repaired = bool(damaged_on) and intact >= wanted_replicas
         unreachable_on = _hosts_with(before[number], "unreachable")
-        findings.append(Finding(found.parts[number].name, damaged_on, unreachable_on, intact, is_repaired))
+        findings.append(Finding(dataset.parts[number].name, damaged_on, unreachable_on, intact, is_repaired))
     verified = sum(state != "unreachable" for replicas in before.values() for state in replicas.values())
-    return CheckedDataset(name, len(found.parts), verified, findings)
+    return CheckedDataset(name, len(dataset.parts), verified, findings)
 
 
 def _find(cluster: Cluster, name: str) -> DatasetFound:
-    found = ask(cluster, FindDataset(name), DatasetFound, ANSWER_S)
-    if found.error:
-        raise InputError(found.error)
-    return found
+    """Asks the coordinator for a dataset's parts and their holders. Raises InputError if it does not exist."""
+    dataset = ask(cluster, FindDataset(name), DatasetFound, ANSWER_S)
+    if dataset.error:
+        raise InputError(dataset.error)
+    return dataset
 
 
-def _await_repairs(cluster: Cluster, name: str, found: DatasetFound, parts: dict[int, Replicas]) -> dict[int, Replicas]:
-    """Returns the replicas of some parts when their damaged ones are repaired, or repairs make no more progress."""
+def _await_repairs(
+    cluster: Cluster, name: str, dataset: DatasetFound, parts: dict[int, Replicas]
+) -> dict[int, Replicas]:
+    """Waits until the corrupt replicas of some parts are repaired or repairs stall. Returns their latest states."""
     latest = dict(parts)
-    goals = {}  # by part, on how many hosts it can be intact
+    goals = {}  # by part, the number of intact hosts that a full repair would give
     for number, replicas in parts.items():
-        reached = [holder for holder, state in replicas.items() if state != "unreachable"]
-        if "damaged" in replicas.values() and len(reached) > 1:  # replicas that are all damaged may mend each other
-            goals[number] = len({holder.host for holder in reached})
-    largest = max([found.parts[number].size_bytes for number in goals], default=0)
-    patience_s = REPAIR_S + largest / _REPAIR_BYTES_PER_S
-    give_up = time.monotonic() + patience_s
+        reachable = [holder for holder, state in replicas.items() if state != "unreachable"]
+        if "damaged" in replicas.values() and len(reachable) > 1:  # even if all are corrupt, they may repair each other
+            goals[number] = len({holder.host for holder in reachable})
+    largest = max([dataset.parts[number].size_bytes for number in goals], default=0)
+    timeout_s = REPAIR_S + largest / _REPAIR_BYTES_PER_S
+    deadline = time.monotonic() + timeout_s
     pause_s = 0.25
-    tell_at = time.monotonic() + _TELL_S
-    while goals and time.monotonic() < give_up:
-        if time.monotonic() > tell_at:
-            note(f"dataset {name}: waiting for repairs: {len(goals):,} of {len(found.parts):,} parts")
-            tell_at += patience_s
+    next_note = time.monotonic() + _TELL_S
+    while goals and time.monotonic() < deadline:
+        if time.monotonic() > next_note:
+            note(f"dataset {name}: waiting for repairs: {len(goals):,} of {len(dataset.parts):,} parts")
+            next_note += timeout_s
         time.sleep(pause_s)
         pause_s = min(_PAUSE_S_MAX, 2 * pause_s)
-        now = _find(cluster, name)
-        if now.dataset != found.dataset:
+        current = _find(cluster, name)
+        if current.dataset != dataset.dataset:
             raise InputError(f"dataset {name} was replaced during its check: check it again")
-        latest |= _verify(now, goals)
+        latest |= _verify(current, goals)
         for number in [number for number, goal in goals.items() if _intact_hosts(latest[number]) >= goal]:
             del goals[number]
-            give_up = time.monotonic() + patience_s
+            deadline = time.monotonic() + timeout_s
     return latest
 
 
-def _verify(found: DatasetFound, numbers: Iterable[int]) -> dict[int, Replicas]:
-    """Returns the state of each replica of some parts. All workers read at the same time, each one part at a time."""
+def _verify(dataset: DatasetFound, numbers: Iterable[int]) -> dict[int, Replicas]:
+    """Returns the state of every replica of the given parts. Workers are checked in parallel, part by part."""
     parts: dict[int, Replicas] = {number: {} for number in numbers}
-    held: dict[Holder, list[int]] = {}
+    parts_by_holder: dict[Holder, list[int]] = {}
     for number in parts:
-        for place in found.places[number]:
-            held.setdefault(found.holders[place], []).append(number)
+        for holder_index in dataset.places[number]:
+            parts_by_holder.setdefault(dataset.holders[holder_index], []).append(number)
     threads = ThreadPoolExecutor(_WORKERS_AT_ONCE)
     try:
-        answers = list(threads.map(lambda holder: _verify_on(holder, found, held[holder]), held))
+        answers = list(
+            threads.map(lambda holder: _verify_on(holder, dataset, parts_by_holder[holder]), parts_by_holder)
+        )
     finally:
         threads.shutdown(wait=False, cancel_futures=True)
-    for holder, states in zip(held, answers, strict=True):
-        for number in held[holder]:
+    for holder, states in zip(parts_by_holder, answers, strict=True):
+        for number in parts_by_holder[holder]:
             parts[number][holder] = states.get(number, "unreachable")
     return parts
 
 
-def _verify_on(holder: Holder, found: DatasetFound, numbers: Sequence[int]) -> dict[int, State]:
-    """Returns the states of a worker's replicas, as far as it answers."""
+def _verify_on(holder: Holder, dataset: DatasetFound, numbers: Sequence[int]) -> dict[int, State]:
+    """Returns the states of a worker's replicas by part number, omitting those for which it did not respond."""
     states: dict[int, State] = {}
     for address in holder.addresses * 2:  # a connection may break once
         if len(states) == len(numbers):
             break
         with (
             contextlib.suppress(*CUT),
-            contextlib.closing(DataConnection(address, list_name(found.dataset), found.key)) as connection,
+            contextlib.closing(DataConnection(address, list_name(dataset.dataset), dataset.key)) as connection,
         ):
             for number in numbers[len(states) :]:
-                states[number] = _state_of(connection, number, found.parts[number].size_bytes)
+                states[number] = _state_of(connection, number, dataset.parts[number].size_bytes)
     return states
 
 
 def _state_of(connection: DataConnection, number: int, size: int) -> State:
+    """Makes a worker read and verify its replica of a part, by asking it to count the zero bytes."""
     offset = 0
     while offset < max(1, size):
         answer = connection.ask(0, number, offset, _RANGE_BYTES)
@@ -178,7 +184,7 @@ def _state_of(connection: DataConnection, number: int, size: int) -> State:
 
 
 def _hosts_with(replicas: Replicas, state: State) -> list[str]:
-    return sorted({holder.host for holder, found in replicas.items() if found == state})
+    return sorted({holder.host for holder, replica_state in replicas.items() if replica_state == state})
 
 
 def _intact_hosts(replicas: Replicas) -> int:

@@ -1,4 +1,4 @@
-"""Finds the parts of a dataset for those who read ``cluster:NAME``, and copies datasets into folders."""
+"""Resolves ``cluster:NAME`` inputs to the parts of a dataset, and copies datasets into local directories."""
 
 from __future__ import annotations
 
@@ -23,44 +23,46 @@ if TYPE_CHECKING:
 
 ANSWER_S = 30.0
 PATIENCE_S = 30.0
-"""How long parts may be missing: workers that have just been started say after two seconds what they have."""
+"""How long to wait for missing parts. A worker that has just started reports its parts after two seconds."""
 _PAUSE_S = 0.5
 _PIECE_BYTES = 1 << 20
 
 
 def find_parts(cluster: Cluster, place: bytes, *, is_raw: bool = False) -> list[FoundFile]:
-    """Returns the parts of a dataset, or those that a pattern names.
+    """Returns all parts of a dataset, or those that match a pattern.
 
     Args:
-        place: the name of the dataset, perhaps with a slash and the name of a part or of a folder behind it.
-        is_raw: take compressed parts as they are.
+        place: the dataset's name, optionally followed by a slash and a pattern for a part or a directory.
+        is_raw: read compressed parts without decompressing them.
 
     Raises:
-        InputError: there is no such dataset, or no worker has a part of it now.
+        InputError: the dataset does not exist, no part matches, or a part is not available on any worker.
     """
-    name, _, inner = os.fsdecode(place).partition("/")
-    found = _find(cluster, name)
-    wanted = [number for number, part in enumerate(found.parts) if _is_in(part.name, inner.rstrip("/"))]
-    if not wanted:
-        raise InputError(f"no part {inner} in dataset {name}" if inner else f"dataset {name} has no parts")
-    return [_remote(name, found, number, is_raw=is_raw) for number in wanted]
+    name, _, pattern = os.fsdecode(place).partition("/")
+    dataset = _find(cluster, name)
+    numbers = [number for number, part in enumerate(dataset.parts) if _is_in(part.name, pattern.rstrip("/"))]
+    if not numbers:
+        raise InputError(f"no part {pattern} in dataset {name}" if pattern else f"dataset {name} has no parts")
+    return [_remote(name, dataset, number, is_raw=is_raw) for number in numbers]
 
 
-def _is_in(name: str, inner: str) -> bool:
-    return inner in ("", name) or fnmatch.fnmatchcase(name, inner) or fnmatch.fnmatchcase(name, f"{inner}/*")
+def _is_in(name: str, pattern: str) -> bool:
+    """Returns whether a pattern is empty, or matches a part's name or one of its parent directories."""
+    return pattern in ("", name) or fnmatch.fnmatchcase(name, pattern) or fnmatch.fnmatchcase(name, f"{pattern}/*")
 
 
 def _find(cluster: Cluster, name: str) -> DatasetFound:
+    """Looks up a dataset, and waits a limited time for every part to have a holder."""
     check_name(name)
-    give_up = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + PATIENCE_S
     while True:
-        found = ask(cluster, FindDataset(name), DatasetFound, ANSWER_S)
-        if found.error:
-            raise InputError(found.error)
-        lost = [part.name for part, holders in zip(found.parts, found.places, strict=True) if not holders]
+        dataset = ask(cluster, FindDataset(name), DatasetFound, ANSWER_S)
+        if dataset.error:
+            raise InputError(dataset.error)
+        lost = [part.name for part, holders in zip(dataset.parts, dataset.places, strict=True) if not holders]
         if not lost:
-            return found
-        if time.monotonic() >= give_up:
+            return dataset
+        if time.monotonic() >= deadline:
             raise InputError(
                 f"cannot read: cluster:{name}: no worker has an intact copy of {len(lost)} of its parts, such as "
                 f"{lost[0]}: start the workers that held them; if they are running, write the dataset again"
@@ -68,9 +70,10 @@ def _find(cluster: Cluster, name: str) -> DatasetFound:
         time.sleep(_PAUSE_S)
 
 
-def _remote(name: str, found: DatasetFound, number: int, *, is_raw: bool) -> FoundFile:
-    part = found.parts[number]
-    holders = [found.holders[at] for at in found.places[number]]
+def _remote(name: str, dataset: DatasetFound, number: int, *, is_raw: bool) -> FoundFile:
+    """Returns one part of a dataset as a remote input file that can be read from any of its holders."""
+    part = dataset.parts[number]
+    holders = [dataset.holders[index] for index in dataset.places[number]]
     addresses = tuple([address for holder in holders for address in holder.addresses])
     hosts = tuple(dict.fromkeys([holder.host for holder in holders]))
     place = f"{name}/{part.name}".encode()
@@ -78,52 +81,53 @@ def _remote(name: str, found: DatasetFound, number: int, *, is_raw: bool) -> Fou
         CLUSTER,
         place,
         addresses,
-        list_name(found.dataset),
-        found.key,
+        list_name(dataset.dataset),
+        dataset.key,
         number,
         part.size_bytes,
-        found.written_ms * 1_000_000,
+        dataset.written_ms * 1_000_000,
         hosts,
     )
-    inode = (int(found.dataset[:10], 16) << 20) + number  # files of another dataset of this name have others
+    inode = (int(dataset.dataset[:10], 16) << 20) + number  # differs between datasets that reuse a name
     return FoundFile(file, inode, "" if is_raw else part.packing)
 
 
 def copy_dataset(cluster: Cluster, name: str, folder: bytes) -> int:
-    """Copies the parts of a dataset into a new folder, which appears when it is complete; returns their bytes.
+    """Copies a dataset's parts into a new directory, which appears atomically. Returns the total size in bytes.
 
     Raises:
-        OutputExistsError: there is something in the folder already, or it cannot be written.
-        InputError: there is no such dataset, or no worker gives a part.
+        OutputExistsError: the directory is not empty, or cannot be written.
+        InputError: the dataset does not exist, or a part is not available on any worker.
     """
     folder = folder.rstrip(b"/") or b"/"
     if os.path.lexists(folder) and (not os.path.isdir(folder) or os.listdir(folder)):
         raise OutputExistsError(f"output exists: {shown(folder)}: name another directory")
-    found = _find(cluster, name)
-    work = b"%s.%s.new" % (folder, os.urandom(6).hex().encode())
+    dataset = _find(cluster, name)
+    staging = b"%s.%s.new" % (folder, os.urandom(6).hex().encode())
     size = 0
     try:
-        with writing(work):
-            os.makedirs(work)
-        for number, part in enumerate(found.parts):
-            path = os.path.join(work, os.fsencode(part.name))
+        with writing(staging):
+            os.makedirs(staging)
+        for number, part in enumerate(dataset.parts):
+            path = os.path.join(staging, os.fsencode(part.name))
             with writing(path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
-            size += _copy_part(_remote(name, found, number, is_raw=True).file, part.check, path)
-        publish(work, folder)
+            size += _copy_part(_remote(name, dataset, number, is_raw=True).file, part.check, path)
+        publish(staging, folder)
     except BaseException:
-        remove_tree(work, ignore_errors=True)
+        remove_tree(staging, ignore_errors=True)
         raise
     return size
 
 
 def _copy_part(file: RemoteFile, check: bytes, path: bytes) -> int:
-    piece = memoryview(bytearray(min(_PIECE_BYTES, max(1, file.size))))
-    at = 0
+    """Downloads a part to ``path``, verifies its checksum, and returns its size in bytes."""
+    buffer = memoryview(bytearray(min(_PIECE_BYTES, max(1, file.size))))
+    offset = 0
     with contextlib.closing(open_reader(file, b"cluster:" + file.place)) as reader, PartWriter(path) as copy:
-        while count := reader.read(piece, at):
-            copy.write(piece[:count])
-            at += count
+        while count := reader.read(buffer, offset):
+            copy.write(buffer[:count])
+            offset += count
         if copy.check != check.hex():
             raise CorruptionError(f"corrupt part: cluster:{shown(file.place)}: it differs from what was written")
-    return at
+    return offset

@@ -1,4 +1,4 @@
-"""Writes a dataset: claims its name, has workers take the parts, and commits it when all are there."""
+"""Writes a cluster dataset: claims its name, uploads the parts, and commits it once they are replicated."""
 
 from __future__ import annotations
 
@@ -38,21 +38,21 @@ PAUSE_S = 0.5
 WORKERS_S = 15.0
 """How long a driver waits for the first worker."""
 STUCK_S = 60.0
-"""After this time without a further copy, it is an error if workers say that they cannot make any."""
-SENDERS = 4  # parts that are sent at a time
+"""The commit fails if replication makes no progress for this long while workers report errors."""
+SENDERS = 4  # concurrent uploads
 ROUNDS_MAX = 5
-"""How often parts are sent that were lost before they had enough copies."""
+"""The maximum number of upload rounds. A part that is lost before it is replicated is sent again."""
 
 
 class PartSource(NamedTuple):
-    """A part that is to be written.
+    """The source of one part of a new dataset.
 
     Attributes:
-        name: in the dataset.
-        path: of a file with it, when ``bring`` was called.
-        packing: the format in which it is compressed, if it is.
-        facts: of an output that a worker holds, and that is the part; None: the file has to be sent.
-        bring: sees to it that the file is there.
+        name: the part's name in the dataset.
+        path: the local file with its contents, which exists after ``bring`` is called.
+        packing: the compression format, if any.
+        facts: describes a task output on a worker that becomes the part. If None, the file must be uploaded.
+        bring: ensures that the local file exists.
     """
 
     name: str
@@ -63,18 +63,18 @@ class PartSource(NamedTuple):
 
 
 class DatasetWriter:
-    """See the module. A context manager: the name is claimed while the body runs.
+    """Uploads and commits one dataset. As a context manager, it keeps the name claimed while the body runs.
 
     Args:
-        cluster: where.
-        name: of the dataset.
-        replicas: on how many hosts each part is to be.
-        note: takes a line for the user.
-        replaces: a dataset of this name goes when this one is there.
+        cluster: the cluster that stores the dataset.
+        name: the dataset's name.
+        replicas: the number of hosts that should hold each part.
+        note: shows the user a message.
+        replaces: whether the commit replaces an existing dataset of this name.
 
     Raises:
-        UsageError: there can be no dataset of this name.
-        OutputExistsError: there is one, or somebody else writes it.
+        UsageError: the name or the number of replicas is invalid.
+        OutputExistsError: the dataset exists, or another driver is writing it.
     """
 
     def __init__(
@@ -87,14 +87,15 @@ class DatasetWriter:
         self._dataset = os.urandom(16).hex()
         check_name(name)
         if not 1 <= replicas <= REPLICAS_MAX:
-            raise UsageError(f"{replicas} copies of a dataset: name a number from 1 to {REPLICAS_MAX}")
-        self._facts: list[PartFacts | None] = []  # of the parts that were sent, and of those that workers made
+            raise UsageError(f"cannot keep {replicas} copies of a dataset: choose a number from 1 to {REPLICAS_MAX}")
+        self._facts: list[PartFacts | None] = []  # metadata of the uploaded parts and of those that workers produced
         self._is_over = threading.Event()
         self._claim = ClaimDataset(name, self._dataset, replaces)
         self._is_written = False
         self._claimed = self._ask_for_name()
 
     def _ask_for_name(self) -> DatasetClaimed:
+        """Takes or renews the claim on the dataset's name. Raises OutputExistsError if it is taken."""
         claimed = ask(self._cluster, self._claim, DatasetClaimed, ANSWER_S)
         if claimed.error:
             raise OutputExistsError(claimed.error)
@@ -106,76 +107,80 @@ class DatasetWriter:
 
     def __exit__(self, *error: object) -> None:
         self._is_over.set()
-        if not self._is_written:  # the coordinator would keep the name for half a minute
+        if not self._is_written:  # otherwise the coordinator would hold the claim for half a minute
             self._say(msgspec.structs.replace(self._claim, is_over=True), DatasetClaimed)
 
     def take_back(self) -> None:
-        """Removes the dataset if it was written, and gives the name back."""
+        """Removes the dataset if it was committed, and releases the name."""
         if self._is_written:
             self._say(RemoveDataset(self._name, self._dataset), DatasetRemoved)
         self.__exit__()
 
     def _say(self, message: ClaimDataset | RemoveDataset, answer: type) -> None:
-        """Says what the coordinator finds out by itself if it cannot be reached now. So nobody waits for long."""
+        """Sends a cleanup message with a short timeout, and ignores errors.
+
+        A coordinator that cannot be reached now expires the claim by itself, so the caller need not wait long.
+        """
 
         def say() -> None:
             with contextlib.suppress(MrcoreError):
                 ask(self._cluster, message, answer, LAST_S)
 
-        saying = threading.Thread(target=say, name="dataset-end", daemon=True)
-        saying.start()
-        saying.join(LAST_S)
+        thread = threading.Thread(target=say, name="dataset-end", daemon=True)
+        thread.start()
+        thread.join(LAST_S)
 
     def _keep_claim(self) -> None:
         while not self._is_over.wait(CLAIM_AGAIN_S):
-            with contextlib.suppress(MrcoreError):  # the commit will say what is wrong
+            with contextlib.suppress(MrcoreError):  # the commit will report the problem
                 self._claimed = self._ask_for_name()
 
     def write(self, parts: Sequence[PartSource], *, is_trial: bool = False) -> int:
-        """Writes and commits the dataset; returns its bytes.
+        """Writes and commits the dataset, and returns its size in bytes.
 
         Args:
-            is_trial: do all but the commit, for which another call with the same parts is needed.
+            is_trial: do everything except the commit, which then needs another call with the same parts.
 
         Raises:
-            OutputExistsError: somebody else has written a dataset of this name.
-            MrcoreError: workers cannot take the parts.
+            OutputExistsError: another driver has written a dataset of this name.
+            MrcoreError: the workers cannot store the parts.
         """
         facts = self._facts or [part.facts for part in parts]
         self._facts = facts
-        wanted = [number for number, known in enumerate(facts) if known is None]
+        to_upload = [number for number, part_facts in enumerate(facts) if part_facts is None]
         for _ in range(ROUNDS_MAX):
-            for number in wanted:
+            for number in to_upload:
                 parts[number].bring()
             with ThreadPool(SENDERS, "mrcore-send") as threads:
                 try:
-                    sent = threads.map(lambda number: self._send(number, parts[number]), wanted)
-                    for number, one in zip(wanted, sent, strict=True):
-                        facts[number] = one
+                    uploads = threads.map(lambda number: self._send(number, parts[number]), to_upload)
+                    for number, part_facts in zip(to_upload, uploads, strict=True):
+                        facts[number] = part_facts
                 except BaseException:
-                    self._is_over.set()  # so that nobody sends a large part to its end
+                    self._is_over.set()  # abort the other uploads, which may be large
                     raise
-            found = tuple([one for one in facts if one is not None])
-            wanted = self._commit(found, is_trial=is_trial)
-            if not wanted:
-                return sum(one.size_bytes for one in found)
+            all_facts = tuple([part_facts for part_facts in facts if part_facts is not None])
+            to_upload = self._commit(all_facts, is_trial=is_trial)
+            if not to_upload:
+                return sum(part_facts.size_bytes for part_facts in all_facts)
         raise MrcoreError(f"workers repeatedly lost parts of the dataset {self._name}: see their logs")
 
     def _send(self, number: int, part: PartSource) -> PartFacts:
-        give_up = time.monotonic() + WORKERS_S
+        """Uploads one part, waiting for a worker if there is none yet, and returns the part's metadata."""
+        deadline = time.monotonic() + WORKERS_S
         while not self._claimed.holders:  # the coordinator may have been started just now
-            if time.monotonic() >= give_up:
+            if time.monotonic() >= deadline:
                 raise MrcoreError("no worker is available to store a dataset: start one with 'mrcore worker'")
             time.sleep(PAUSE_S)
             self._claimed = self._ask_for_name()
-        sent = send_part(self._claimed.holders, self._dataset, self._claimed.key, number, part.path, self._is_over)
-        return PartFacts(part.name, sent.size, sent.check, part.packing)
+        upload = send_part(self._claimed.holders, self._dataset, self._claimed.key, number, part.path, self._is_over)
+        return PartFacts(part.name, upload.size, upload.check, part.packing)
 
     def _commit(self, parts: tuple[PartFacts, ...], *, is_trial: bool) -> list[int]:
-        """Waits until the dataset is written; returns numbers of parts that have to be sent before that."""
+        """Requests the commit and waits. Returns the numbers of parts that must be uploaded first, or [] when done."""
         message = CommitDataset(self._name, self._dataset, self._replicas, parts, self._claim.replaces, is_trial)
-        left = -1
-        since = 0.0
+        remaining = -1
+        last_progress = 0.0
         while True:
             answer = self._ask_for_commit(message)
             if answer.error:
@@ -187,16 +192,19 @@ class DatasetWriter:
             if answer.is_written:
                 self._is_written = True
                 if answer.hosts < self._replicas:
-                    few = f"{answer.hosts} host{'s' if answer.hosts != 1 else ''}"
-                    self._note(f"dataset {self._name}: workers run on only {few}, so it is under-replicated for now")
+                    hosts_text = f"{answer.hosts} host{'s' if answer.hosts != 1 else ''}"
+                    self._note(
+                        f"dataset {self._name}: workers run on only {hosts_text}, so it is under-replicated for now"
+                    )
                 return []
-            if answer.left != left or not answer.reason:
-                left = answer.left
-                since = time.monotonic()
-            elif time.monotonic() - since >= STUCK_S:
-                raise MrcoreError(f"cannot replicate {left} parts of the dataset {self._name}: {answer.reason}")
+            if answer.left != remaining or not answer.reason:
+                remaining = answer.left
+                last_progress = time.monotonic()
+            elif time.monotonic() - last_progress >= STUCK_S:
+                raise MrcoreError(f"cannot replicate {remaining} parts of the dataset {self._name}: {answer.reason}")
 
     def _ask_for_commit(self, message: CommitDataset) -> DatasetProgress:
+        """Validates a commit request against the protocol's limits, sends it, and returns the reply."""
         try:
             msgspec.msgpack.decode(msgspec.msgpack.encode(message), type=CommitDataset)
         except msgspec.ValidationError as error:
@@ -205,13 +213,13 @@ class DatasetWriter:
 
 
 def check_name(name: str) -> None:
-    """Refuses what cannot be the name of a dataset.
+    """Validates a dataset name.
 
     Raises:
-        UsageError: it cannot.
+        UsageError: the name is invalid.
     """
     try:
         msgspec.convert(name, Name)
     except msgspec.ValidationError:
-        how = "use letters, digits, dots, dashes and underscores, and begin with a letter or digit"
-        raise UsageError(f"invalid dataset name: {name!r}: {how}") from None
+        remedy = "use letters, digits, dots, dashes and underscores, and begin with a letter or digit"
+        raise UsageError(f"invalid dataset name: {name!r}: {remedy}") from None

@@ -1,7 +1,7 @@
-"""Parts on the disks of workers whose datasets the coordinator does not know.
+"""Handles parts on workers' disks that belong to no dataset known to the coordinator.
 
-Drivers that were killed have left them, and then they go after a while. Or they belong to another cluster, or to this
-one with another state directory. Then they stay: somebody may have nothing else of these datasets.
+Parts left by a killed driver are deleted after a delay. Parts that belong to another cluster, or to this cluster with a
+different state directory, are kept, because they may be the user's only copy.
 """
 
 from __future__ import annotations
@@ -11,24 +11,24 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
 ORPHAN_S = 600.0
-"""Parts of a dataset that nobody writes and that was never written are removed after this time."""
+"""The parts of a dataset that is neither committed nor being written are deleted after this time."""
 FOREIGN_MAX = 10_000
 
 
 class Orphans:
-    """See the module. Times are seconds of one clock.
+    """Tracks how long datasets have been orphaned. All times are seconds on the same clock.
 
     Args:
-        note: takes lines for the log.
+        note: writes a line to the log.
     """
 
     def __init__(self, note: Callable[[str], None]) -> None:
         self._note = note
         self._since: dict[str, float] = {}
-        self._foreign: dict[tuple[str, str], None] = {}  # workers and datasets of which the log has a line
+        self._foreign: dict[tuple[str, str], None] = {}  # (worker, dataset) pairs that were already logged
 
     def leave(self, worker: str, dataset: str) -> None:
-        """Says once that a worker keeps parts of a dataset that is not this coordinator's."""
+        """Logs, once, that a worker holds parts of another cluster's dataset."""
         if (worker, dataset) not in self._foreign and len(self._foreign) < FOREIGN_MAX:
             self._foreign[worker, dataset] = None
             self._note(
@@ -37,12 +37,12 @@ class Orphans:
             )
 
     def look(self, unknown: Iterable[str], now: float) -> list[str]:
-        """Returns datasets whose parts are to be removed now.
+        """Returns the datasets that have been orphaned long enough for their parts to be deleted.
 
         Args:
-            unknown: those of which somebody has parts, and that are neither written nor about to be.
+            unknown: the datasets that have parts on a worker, but are neither committed nor being written.
         """
-        self._since = {one: self._since.get(one, now) for one in unknown}
-        old = [one for one, since in self._since.items() if now - since >= ORPHAN_S]
-        self._since.update(dict.fromkeys(old, now))  # a worker that does not hear it now is told again
-        return old
+        self._since = {dataset: self._since.get(dataset, now) for dataset in unknown}
+        expired = [dataset for dataset, since in self._since.items() if now - since >= ORPHAN_S]
+        self._since.update(dict.fromkeys(expired, now))  # restart the timer, in case a worker misses the order
+        return expired

@@ -1,7 +1,6 @@
-"""What a worker does about datasets: it has parts on its disk, gives them to others, and makes and drops some as the
-coordinator wants.
+"""The worker's side of datasets: stores and serves parts, and creates or deletes them on the coordinator's orders.
 
-Nothing of this happens on the thread that speaks with the coordinator, because a part may have many GiB.
+The I/O never runs on the thread that talks to the coordinator, because a part may be many GiB.
 """
 
 from __future__ import annotations
@@ -42,23 +41,23 @@ if TYPE_CHECKING:
     from mrcore.transfer.segment_server import SegmentServer
     from mrcore.wire.dataset_messages import DatasetNews, DatasetOrder
 
-THREADS = 4  # parts that are made at a time
+THREADS = 4  # parts created concurrently
 PIECE_BYTES = 1 << 20
 REST_S = 5.0
 CLAIMED_S = 600.0
-"""So long after the last claim, drivers can give no parts of a dataset, and it is forgotten if none is here."""
+"""Uploads to a dataset are refused this long after its last claim. If it has no parts here, it is forgotten."""
 
 
 class PartAgent:
-    """See the module. All calls are made on the thread of the worker.
+    """Executes the coordinator's dataset orders on a thread pool. Used only on the worker's thread.
 
     Args:
-        folder: of the worker.
-        addresses: of its data port.
-        server: answers there.
-        disk: the budget of all files of the worker.
-        say: takes what the coordinator is to hear, in this order. Any thread may call it, and does not wait.
-        note: takes lines for the log.
+        folder: the worker's directory.
+        addresses: the addresses of the worker's data port.
+        server: the server on that port.
+        disk: the disk budget for all of the worker's files.
+        say: sends a report to the coordinator, preserving order. It must be thread-safe and must not block.
+        note: writes a line to the log.
         scrub_s: see :class:`mrcore.distributed.datasets.part_scrubber.PartScrubber`.
     """
 
@@ -79,7 +78,7 @@ class PartAgent:
             os.path.join(folder, b"datasets"),
             disk,
             lambda part: say(PartsHeld(False, (part,))),
-            lambda dataset, part, why: say(PartGone(dataset, part, clipped(why, TEXT_MAX))),
+            lambda dataset, part, reason: say(PartGone(dataset, part, clipped(reason, TEXT_MAX))),
             note,
         )
         self._port = PartPort(self._store, server)
@@ -88,25 +87,26 @@ class PartAgent:
         self._scrubber = PartScrubber(self._store, scrub_s)
         self._threads = ThreadPoolExecutor(THREADS, "mrcore-parts")
         self._making: dict[tuple[str, int], None] = {}
-        self._claimed: dict[str, float] = {}  # datasets that drivers write, and when that was said last
+        self._claimed: dict[str, float] = {}  # the time of the last claim of each dataset being written
         self._next_rest = 0.0
         self._is_over = threading.Event()
 
     @property
     def held_bytes(self) -> int | None:
-        """The bytes of all parts; None: some are on their way."""
+        """The total size of the stored parts in bytes, or None while any part is being written."""
         return None if self._making else self._store.held_bytes
 
     def tell_all(self) -> None:
-        """Says which parts are here, because the coordinator knows of none."""
+        """Reports all stored parts to a coordinator that does not know of them yet."""
         self._threads.submit(self._store.tell, self._say_all)
 
     def _say_all(self, parts: Sequence[HeldPart]) -> None:
+        """Sends the full list of parts in one or more messages, of which the first resets the coordinator's list."""
         for start in range(0, max(1, len(parts)), HELD_MAX):
             self._say(PartsHeld(not start, tuple(parts[start : start + HELD_MAX])))
 
     def take(self, order: DatasetOrder) -> None:
-        """Does what the coordinator wants."""
+        """Schedules an order from the coordinator. Ignores an order for a part that is already being created."""
         if isinstance(order, LinkPart | CopyPart):
             if (order.dataset, order.part) in self._making:
                 return
@@ -121,41 +121,44 @@ class PartAgent:
         self._threads.submit(self._carry_out, order)
 
     def rest(self) -> None:
-        """Removes what drivers have left, and has parts checked. It may be called several times a second."""
+        """Cleans up abandoned uploads and expired claims, and starts the scrubber. Cheap to call often."""
         if time.monotonic() >= self._next_rest:
             self._next_rest = time.monotonic() + REST_S
             self._threads.submit(self._port.rest)
             if self._store.keys():
                 self._scrubber.start()
-            old = [one for one, said in self._claimed.items() if time.monotonic() - said >= CLAIMED_S]
-            for dataset in old:
+            expired = [
+                dataset for dataset, claimed_at in self._claimed.items() if time.monotonic() - claimed_at >= CLAIMED_S
+            ]
+            for dataset in expired:
                 del self._claimed[dataset]
                 self._port.shut(dataset)
                 if not self._store.has_any(dataset):
                     self._threads.submit(self._carry_out, DropParts(dataset))
 
     def close(self) -> None:
-        """Makes no more parts, also none that has begun to come. Those that are here stay."""
+        """Stops all background work and discards incomplete parts. Stored parts are kept."""
         self._is_over.set()
         self._scrubber.close()
         self._threads.shutdown(cancel_futures=True)
         self._port.rest(0.0)
 
     def nearer(self, reference: bytes) -> bytes:
-        """Returns a reference to a remote file by which a task here reads the part on this disk, if it is one."""
+        """Returns a remote file reference that prefers this worker's replica, if the file is a part stored here."""
         file = find_remote(reference)
         if file is None or not file.hosts:
             return reference
         dataset = file.list.removeprefix(list_name(""))
         if not self._store.has(dataset, file.number):
             return reference
-        others = [one for one in file.addresses if one not in self._addresses]
-        stored = self._store.path(dataset, file.number)
-        return file._replace(addresses=(*self._addresses, *others), stored=stored).reference()
+        other_addresses = [address for address in file.addresses if address not in self._addresses]
+        local_path = self._store.path(dataset, file.number)
+        return file._replace(addresses=(*self._addresses, *other_addresses), stored=local_path).reference()
 
-    # ---- on threads of their own --------------------------------------------------------------------
+    # ---- on the thread pool --------------------------------------------------------------------
 
     def _carry_out(self, order: DatasetOrder) -> None:
+        """Deletes parts, stores a key, or links or copies a part. Reports a failure to create a part."""
         if isinstance(order, DropParts):
             if not order.parts:
                 self._port.forget(order.dataset)
@@ -168,38 +171,48 @@ class PartAgent:
             if not isinstance(order, TakeParts):
                 facts = HeldPart(order.dataset, part, order.size_bytes, order.check)
                 self._link(order, facts) if isinstance(order, LinkPart) else self._copy(order, facts)
-        except Exception as error:  # whatever it is, others have to make the part
+        except Exception as error:  # whatever the cause, another worker must create the part
             if part >= 0:
                 self._say(PartGone(order.dataset, part, clipped(told(error), TEXT_MAX)))
-                self._store.say_again(order.dataset, part)  # a damaged copy that was to be mended is still here
+                self._store.say_again(order.dataset, part)  # after a failed repair, the corrupt replica is still here
         finally:
             self._making.pop((order.dataset, part), None)
 
     def _link(self, order: LinkPart, facts: HeldPart) -> None:
+        """Hard-links a task's output into the store as a part."""
         if not is_output(order.output):
-            raise MrcoreError(f"no output has the name {order.output}")
+            raise MrcoreError(f"invalid output name: {order.output}")
         job = job_of_step(order.output.partition(".")[0])
         self._store.link(os.path.join(self._jobs, job.encode(), order.output.encode()), facts)
 
     def _copy(self, order: CopyPart, facts: HeldPart) -> None:
+        """Downloads a part from its holders, unless the local replica already has the right bytes."""
         if self._store.mend(facts):
             return
         if not order.sources:
             raise InputError("no worker serves the part")
-        here = list_name(order.dataset)
+        file_list = list_name(order.dataset)
         file = RemoteFile(
-            CLUSTER, here.encode(), order.sources, here, order.key, order.part, order.size_bytes, 0, ("others",)
+            CLUSTER,
+            file_list.encode(),
+            order.sources,
+            file_list,
+            order.key,
+            order.part,
+            order.size_bytes,
+            0,
+            ("others",),
         )
         writer = self._store.begin(order.dataset, order.part, "copy")
-        at = 0
+        offset = 0
         try:
-            with contextlib.closing(PartReader(file, b"%s/%d" % (here.encode(), order.part))) as source:
-                piece = memoryview(bytearray(min(PIECE_BYTES, max(1, order.size_bytes))))
-                while count := source.read(piece, at):
+            with contextlib.closing(PartReader(file, b"%s/%d" % (file_list.encode(), order.part))) as source:
+                buffer = memoryview(bytearray(min(PIECE_BYTES, max(1, order.size_bytes))))
+                while count := source.read(buffer, offset):
                     if self._is_over.is_set():
                         raise MrcoreError("the worker was stopped")
-                    writer.write(piece[:count])
-                    at += count
+                    writer.write(buffer[:count])
+                    offset += count
         except BaseException:
             self._store.abandon(order.dataset, writer)
             raise
