@@ -35,7 +35,7 @@ class Tunnel:
     async def lead_to(self, port: int) -> int:
         """Opens a local port that forwards to the given port of the worker, and returns its number."""
 
-        async def lead(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        async def handle_connection(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             task = asyncio.current_task()
             assert task is not None
             self._running[task] = None
@@ -44,7 +44,7 @@ class Tunnel:
             writer.close()
             del self._running[task]
 
-        server = await asyncio.start_server(lead, "127.0.0.1", 0, limit=PIECE_BYTES)
+        server = await asyncio.start_server(handle_connection, "127.0.0.1", 0, limit=PIECE_BYTES)
         self._servers.append(server)
         local_port: int = server.sockets[0].getsockname()[1]
         return local_port

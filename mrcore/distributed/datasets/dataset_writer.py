@@ -122,11 +122,11 @@ class DatasetWriter:
         A coordinator that cannot be reached now expires the claim by itself, so the caller need not wait long.
         """
 
-        def say() -> None:
+        def send() -> None:
             with contextlib.suppress(MrcoreError):
                 ask(self._cluster, message, answer, LAST_S)
 
-        thread = threading.Thread(target=say, name="dataset-end", daemon=True)
+        thread = threading.Thread(target=send, name="dataset-end", daemon=True)
         thread.start()
         thread.join(LAST_S)
 
