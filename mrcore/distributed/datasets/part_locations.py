@@ -1,8 +1,8 @@
-"""Where parts of datasets are, as workers say in the ring: for jobs that were planned before parts have moved.
+"""Publishes and looks up the locations of dataset parts in the ring, for jobs planned before the parts moved.
 
-A job's driver learns all holders of a part when it plans the job. If these are gone when an attempt needs the part,
-copies are on other workers by then. Workers have the parts for long, so they always say so, and not only while there is
-no coordinator.
+A driver learns all holders of a part when it plans the job. If they are all gone by the time an attempt needs the part,
+it has been replicated to other workers. Parts are long-lived, so workers publish them all the time, not only while the
+coordinator is down.
 """
 
 from __future__ import annotations
@@ -25,29 +25,30 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.remote_files import RemoteFile
     from mrcore.wire.dataset_messages import DatasetNews
 
-BLOCK = 64  # parts in an entry
+BLOCK = 64  # parts per ring entry
 FOUND_S = 60.0
-"""How long what was found is used without asking again."""
+"""How long the result of a lookup is cached."""
 
 
 class PartLocations:
-    """See the module. All calls are made on the thread of the loop.
+    """Publishes this worker's parts in the ring, and finds those of others. Used only on the event loop thread.
 
     Args:
-        node: of this worker.
-        me: who it is.
+        node: this worker's membership node.
+        me: this worker's identity.
     """
 
     def __init__(self, node: MemberNode, me: Self) -> None:
         self._node = node
         self._me = me
         self._own = OwnEntries(node, me.name)
-        self._found: dict[tuple[str, int], tuple[float, tuple[str, ...]]] = {}  # by list and part: when, and addresses
+        # The lookup time and the holders' addresses, by file list and part number.
+        self._found: dict[tuple[str, int], tuple[float, tuple[str, ...]]] = {}
 
-    # ---- what this worker has -----------------------------------------------------------------------
+    # ---- publishing -----------------------------------------------------------------------
 
     def hear(self, news: DatasetNews) -> None:
-        """Takes what this worker tells the coordinator."""
+        """Updates this worker's ring entries from a report that it sends to the coordinator."""
         if isinstance(news, PartGone):
             self._own.drop(_entry_of(list_name(news.dataset), news.part), news.part)
         elif isinstance(news, PartsHeld):
@@ -56,7 +57,7 @@ class PartLocations:
                 self._own.put(_entry_of(list_name(part.dataset), part.part), part.part, value)
 
     def forget(self, order: DropParts) -> None:
-        """Takes an order to remove parts."""
+        """Withdraws the ring entries of the parts that the coordinator has ordered deleted."""
         name = list_name(order.dataset)
         for part in order.parts:
             self._own.drop(_entry_of(name, part), part)
@@ -64,54 +65,59 @@ class PartLocations:
             self._own.forget(f"{name}.")
 
     def look_after(self) -> None:
-        """Writes what the ring has to hear. It may be called several times a second."""
+        """Writes the entries that are due to the ring. It may be called several times a second."""
         self._own.look_after(is_wanted=True)
 
-    # ---- what others have ---------------------------------------------------------------------------
+    # ---- lookups ---------------------------------------------------------------------------
 
     def seek(self, references: Sequence[bytes], then: Callable[[], None]) -> None:
-        """Looks for parts none of whose known holders lives, and calls ``then`` once: at once if there are none."""
-        lost = [file for file in map(find_remote, references) if file is not None and self._is_lost(file)]
-        left = len(lost)
+        """Looks up the parts whose known holders are all dead, and then calls ``then`` exactly once.
 
-        def hear(file: RemoteFile, end: EndRead) -> None:
-            nonlocal left
-            left -= 1
-            self._take(file, end)
-            if not left:
+        If there are no such parts, ``then`` is called immediately.
+        """
+        lost = [file for file in map(find_remote, references) if file is not None and self._is_lost(file)]
+        remaining = len(lost)
+
+        def hear(file: RemoteFile, result: EndRead) -> None:
+            nonlocal remaining
+            remaining -= 1
+            self._take(file, result)
+            if not remaining:
                 then()
 
-        if not left:
+        if not remaining:
             then()
         for file in lost:
-            place = place_of(_entry_of(file.list, file.number).encode())
-            self._node.ring.read(place, lambda end, file=file: hear(file, end))  # type: ignore[misc]
+            position = place_of(_entry_of(file.list, file.number).encode())
+            self._node.ring.read(position, lambda result, file=file: hear(file, result))  # type: ignore[misc]
 
     def _is_lost(self, file: RemoteFile) -> bool:
-        """Whether a file is a part whose holders are all gone, as far as the members know."""
+        """Returns whether a file is a part with no live holder, according to gossip, and no cached lookup."""
         if not file.hosts or not self._node.ring.number:
             return False
-        seen, _ = self._found.get((file.list, file.number), (0.0, ()))
-        alive = {address for one in self._node.workers.values() for address in one.addresses}
-        return time.monotonic() - seen > FOUND_S and alive.isdisjoint(file.addresses)
+        looked_up_at, _ = self._found.get((file.list, file.number), (0.0, ()))
+        alive = {address for worker in self._node.workers.values() for address in worker.addresses}
+        return time.monotonic() - looked_up_at > FOUND_S and alive.isdisjoint(file.addresses)
 
-    def _take(self, file: RemoteFile, end: EndRead) -> None:
+    def _take(self, file: RemoteFile, result: EndRead) -> None:
+        """Caches the holder addresses that a ring lookup returned for a part, and evicts expired lookups."""
         try:
-            holders = {} if end.state is None else decode_entry(end.state)[0].value()
+            holders = {} if result.state is None else decode_entry(result.state)[0].value()
         except ProtocolError:
             return
         values = [value for value in sorted(holders.get(file.number, ()), key=repr) if isinstance(value, tuple)]
         addresses = tuple([str(address) for value in values for address in value[1:]])
-        self._found = {key: one for key, one in self._found.items() if time.monotonic() - one[0] <= FOUND_S}
+        self._found = {key: lookup for key, lookup in self._found.items() if time.monotonic() - lookup[0] <= FOUND_S}
         self._found[file.list, file.number] = time.monotonic(), addresses
 
     def nearer(self, reference: bytes) -> bytes:
-        """Returns a reference to a part that also names the holders that were found."""
+        """Returns a part's reference with any holder addresses found in the ring put first."""
         file = find_remote(reference)
-        if file is None or not (found := self._found.get((file.list, file.number), (0.0, ()))[1]):
+        if file is None or not (addresses := self._found.get((file.list, file.number), (0.0, ()))[1]):
             return reference
-        return file._replace(addresses=tuple(dict.fromkeys((*found, *file.addresses)))).reference()
+        return file._replace(addresses=tuple(dict.fromkeys((*addresses, *file.addresses)))).reference()
 
 
 def _entry_of(name: str, part: int) -> str:
+    """Returns the name of the ring entry that covers a part of the given file list."""
     return f"{name}.{part // BLOCK * BLOCK}"

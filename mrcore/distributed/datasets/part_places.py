@@ -1,4 +1,4 @@
-"""Who has which part of which dataset."""
+"""The coordinator's index of which workers hold which dataset parts."""
 
 from __future__ import annotations
 
@@ -12,53 +12,59 @@ if TYPE_CHECKING:
 
 
 class PartPlaces:
-    """See the module. It goes by what workers say themselves, and one may have lost a part since.
+    """Maps dataset parts to their holders. It relies on workers' reports, so a listed replica may be lost by now.
 
     Attributes:
-        counts: by worker, how many parts it has.
+        counts: the number of parts on each worker.
     """
 
     def __init__(self) -> None:
         self.counts: Counter[str] = Counter()
-        # By dataset, part and worker, the oldest first: what the worker has; None: the part as it is in the journal.
+        # Maps dataset, part and worker (oldest first) to the reported replica, or to None if it matches the journal.
         self._holders: dict[str, dict[int, dict[str, HeldPart | None]]] = {}
 
     def holders(self, dataset: str, part: int) -> tuple[str, ...]:
-        """Returns the names of workers that have a part, as it should be or not."""
+        """Returns the names of the workers that have a replica of a part, intact or not."""
         return tuple(self._holders.get(dataset, {}).get(part, ()))
 
     def sound(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
-        """Returns those that have a part as it should be: ``parts`` says how all parts of the dataset are."""
+        """Returns the workers with an intact replica of a part. ``parts`` has the expected sizes and checksums."""
         holders = self._holders.get(dataset, {}).get(part, {})
-        return tuple([one for one, held in holders.items() if held is None or is_sound(held, parts)])
+        return tuple([worker for worker, replica in holders.items() if replica is None or is_sound(replica, parts)])
 
     def givers(self, dataset: str, part: int, parts: Sequence[PartFacts]) -> tuple[str, ...]:
-        """Returns those that give bytes of a part: who has it as it should be, and then those with damaged copies.
+        """Returns the workers to read a part from: first those with intact replicas, then those with corrupt ones.
 
-        These have the only right bytes of some block if all copies are damaged. Whoever has something else would give
-        that.
+        If all replicas are corrupt, each may have the only good copy of some block. A worker whose replica has
+        different contents altogether is excluded, because it would serve wrong bytes.
         """
         holders = self._holders.get(dataset, {}).get(part, {})
-        sound = self.sound(dataset, part, parts)
-        damaged = [one for one, held in holders.items() if held is not None and is_sound(held, parts, is_damaged=True)]
-        return *sound, *damaged
+        intact = self.sound(dataset, part, parts)
+        damaged = [
+            worker
+            for worker, replica in holders.items()
+            if replica is not None and is_sound(replica, parts, is_damaged=True)
+        ]
+        return *intact, *damaged
 
     def datasets(self) -> tuple[str, ...]:
-        """Returns the datasets of which somebody has parts."""
+        """Returns the datasets that have parts on any worker."""
         return tuple(self._holders)
 
     def workers(self, dataset: str) -> tuple[str, ...]:
-        """Returns all that have parts of a dataset."""
-        return tuple(dict.fromkeys([one for workers in self._holders.get(dataset, {}).values() for one in workers]))
+        """Returns all workers that hold parts of a dataset."""
+        return tuple(
+            dict.fromkeys([worker for workers in self._holders.get(dataset, {}).values() for worker in workers])
+        )
 
-    def add(self, worker: str, dataset: str, part: int, held: HeldPart | None = None) -> None:
-        """Notes that a worker has a part; None: as it is in the journal."""
+    def add(self, worker: str, dataset: str, part: int, replica: HeldPart | None = None) -> None:
+        """Records that a worker has a replica of a part. None stands for a replica that matches the journal."""
         workers = self._holders.setdefault(dataset, {}).setdefault(part, {})
         self.counts[worker] += worker not in workers
-        workers[worker] = held
+        workers[worker] = replica
 
     def drop(self, worker: str, dataset: str, part: int) -> None:
-        """Notes that a worker does not have a part."""
+        """Records that a worker no longer has a part."""
         parts = self._holders.get(dataset, {})
         workers = parts.get(part, {})
         if worker in workers:
@@ -70,14 +76,14 @@ class PartPlaces:
             self._holders.pop(dataset, None)
 
     def forget(self, worker: str) -> None:
-        """Notes that a worker has nothing, as far as is known."""
+        """Removes all of a worker's replicas from the index."""
         for dataset, parts in list(self._holders.items()):
             for part in [part for part, workers in parts.items() if worker in workers]:
                 self.drop(worker, dataset, part)
         del self.counts[worker]
 
 
-def is_sound(held: HeldPart, parts: Sequence[PartFacts], *, is_damaged: bool = False) -> bool:
-    """Whether a part on a disk is as it should be; or was, and is damaged now."""
-    facts = parts[held.part]
-    return (held.size_bytes, held.check, held.is_damaged) == (facts.size_bytes, facts.check, is_damaged)
+def is_sound(replica: HeldPart, parts: Sequence[PartFacts], *, is_damaged: bool = False) -> bool:
+    """Returns whether a replica has its part's size and checksum, and is intact (or, with ``is_damaged``, corrupt)."""
+    expected = parts[replica.part]
+    return (replica.size_bytes, replica.check, replica.is_damaged) == (expected.size_bytes, expected.check, is_damaged)

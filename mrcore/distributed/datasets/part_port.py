@@ -1,10 +1,10 @@
-"""Gives parts of datasets to readers, and takes parts from drivers, by the data port of a worker.
+"""Serves dataset parts to readers and accepts uploads from drivers, on a worker's data port.
 
-What a reader gets was compared with its checksums just before. If some bytes fail, the reader asks another holder for
-these, and the coordinator hears that the copy is damaged.
+Each block is verified against its checksum just before it is sent. If it fails, the reader requests those bytes from
+another holder, and the replica is reported to the coordinator as corrupt.
 
-Readers have the same key as the driver that writes. So parts are taken only while their dataset is being written, and
-none takes the place of one that is here.
+Readers have the same key as the writing driver. Uploads are therefore accepted only while the dataset is being written,
+and never replace an existing part.
 """
 
 from __future__ import annotations
@@ -30,61 +30,65 @@ if TYPE_CHECKING:
     from mrcore.wire.fetch_messages import Fetch, Request, ServerEnd
 
 IDLE_S = 60.0
-"""A driver that has sent nothing for so long has gone, and what it has sent of a part is removed."""
-UPLOADS_MAX = 256  # parts that drivers send at a time
+"""An upload that is idle for this long counts as abandoned, and its partial file is deleted."""
+UPLOADS_MAX = 256  # concurrent uploads
 BUSY_MS = 500
-_BYTES = 256  # values of a byte
+_BYTES = 256  # the number of distinct byte values
 
 
 class PartPort:
-    """See the module. Requests are answered on the threads of their connections.
+    """Handles requests to read and upload parts. Each request runs on its connection's thread.
 
     Args:
-        store: has the parts.
-        server: the data port.
+        store: stores the parts.
+        server: the server on the data port.
     """
 
     def __init__(self, store: PartStore, server: SegmentServer) -> None:
         self._store = store
         self._server = server
-        # What is written, or None: there is no room, and further pieces are on their way; and when the last one came.
+        # Each upload's writer and the time of its last piece. The writer is None after the disk has filled up, so that
+        # pieces still in flight are rejected.
         self._uploads: dict[tuple[str, int, str], tuple[CheckedWriter | None, float]] = {}
         self._open: dict[str, None] = {}  # datasets that are being written
         self._lock = threading.Lock()
 
     def serve(self, dataset: str, key: bytes) -> None:
-        """Gives parts of a dataset from now on, and takes some while it is open."""
+        """Starts serving a dataset's parts. Uploads are also accepted while the dataset is open."""
         self._server.serve_by(list_name(dataset), key, functools.partial(self._answer, dataset=dataset))
 
     def open(self, dataset: str) -> None:
-        """Lets drivers give parts of a dataset."""
+        """Allows drivers to upload parts of a dataset."""
         self._open[dataset] = None
 
     def shut(self, dataset: str) -> None:
-        """Takes no parts of a dataset any more, also none that have begun to come."""
+        """Stops accepting uploads to a dataset, including those in progress."""
         self._open.pop(dataset, None)
 
     def forget(self, dataset: str) -> None:
-        """Gives and takes no parts of a dataset any more."""
+        """Stops serving and accepting parts of a dataset."""
         self._server.forget(list_name(dataset))
 
     def rest(self, idle_s: float = IDLE_S) -> None:
-        """Removes what drivers have sent that are gone."""
+        """Deletes the partial files of uploads that have been idle for ``idle_s`` seconds."""
         with self._lock:
-            old = [key for key, (_, seen) in self._uploads.items() if time.monotonic() - seen >= idle_s]
-            gone = [(dataset, self._uploads.pop((dataset, part, name))[0]) for dataset, part, name in old]
-        for dataset, writer in gone:
+            idle_keys = [
+                key for key, (_, last_active) in self._uploads.items() if time.monotonic() - last_active >= idle_s
+            ]
+            abandoned = [(dataset, self._uploads.pop((dataset, part, name))[0]) for dataset, part, name in idle_keys]
+        for dataset, writer in abandoned:
             if writer is not None:
                 self._store.abandon(dataset, writer)
 
     def _answer(self, out: Outgoing, end: ServerEnd, request: Request, dataset: str) -> None:
+        """Handles one request: stores an uploaded piece, sends a range of a part, or counts a byte value in it."""
         if isinstance(request.asked, Store):
             out.put(end.answer(request, 0, *self._take(dataset, request.asked)))
             return out.flush()
         fetch = request.fetch
         (number, *others) = request.fetch.names
         if others or not number.isdecimal() or int(number) >= PARTS_MAX or fetch.partition >= _BYTES:
-            raise InputError("a request for a part that is not in the dataset")
+            raise InputError("the request does not name a valid part of the dataset")
         has_begun = False
         try:
             with contextlib.closing(self._store.open(dataset, int(number))) as file:
@@ -99,7 +103,7 @@ class PartPort:
         except (CorruptionError, InputError) as error:
             self._store.doubt(dataset, int(number), error)
             if has_begun:
-                out.flush()  # what is right, so that the reader goes on behind it
+                out.flush()  # send the verified bytes, so that the reader can resume after them
                 raise
             out.put(end.answer(request, 0, Kind.DAMAGED if isinstance(error, CorruptionError) else Kind.MISSING))
         return out.flush()
@@ -107,10 +111,12 @@ class PartPort:
     # ---- parts that drivers send ------------------------------------------------------------------
 
     def _take(self, dataset: str, piece: Store) -> tuple[Kind, int]:
-        """Takes a piece of a part; returns what to answer.
+        """Appends an uploaded piece to its part, and returns the kind and value of the reply.
+
+        A piece with a checksum completes the part.
 
         Raises:
-            ProtocolError: it is not the next piece, or the dataset is not open. The driver begins again.
+            ProtocolError: the piece is out of order, or the dataset is not open. The driver restarts the upload.
         """
         key = dataset, piece.part, piece.upload
         with self._lock:
@@ -128,9 +134,9 @@ class PartPort:
             if writer is None:
                 writer = self._store.begin(dataset, piece.part, piece.upload)
             if piece.check:
-                ended = writer
+                complete_writer = writer
                 writer = None
-                self._store.end(ended, HeldPart(dataset, piece.part, piece.size, piece.check), replaces=False)
+                self._store.end(complete_writer, HeldPart(dataset, piece.part, piece.size, piece.check), replaces=False)
                 return Kind.STORED, piece.size
             writer.write(piece.data)
         except CorruptionError:
@@ -145,17 +151,17 @@ class PartPort:
 
 
 def _pieces(file: CheckedFile, fetch: Fetch) -> Iterator[int | memoryview]:
-    """Yields what a reader wants: how often a byte occurs, or the bytes of a range, each piece from one block."""
-    at = fetch.offset
+    """Yields the result of a read request: one count of a byte value, or the requested range block by block."""
+    offset = fetch.offset
     stop = fetch.offset + bytes_behind(file.size, fetch.offset, fetch.bytes_max)
     if fetch.partition != WHOLE:
-        yield file.count(fetch.partition, at, stop)
+        yield file.count(fetch.partition, offset, stop)
         return
-    piece = memoryview(bytearray(BLOCK_BYTES))
+    buffer = memoryview(bytearray(BLOCK_BYTES))
     while True:
-        size = min(stop, (at // BLOCK_BYTES + 1) * BLOCK_BYTES) - at
-        file.read_into(piece[:size], at)
-        yield piece[:size]
-        at += size
-        if at >= stop:
+        size = min(stop, (offset // BLOCK_BYTES + 1) * BLOCK_BYTES) - offset
+        file.read_into(buffer[:size], offset)
+        yield buffer[:size]
+        offset += size
+        if offset >= stop:
             return

@@ -1,7 +1,7 @@
-"""Reads the parts on a worker's disk in the background, so that damage is found while another replica is still sound.
+"""Verifies a worker's parts in the background, to find corruption while another replica is still intact.
 
-The coordinator hears of a damaged part as it does when a job reads one, and has it repaired. The time of a part's last
-check is the modification time of its checksums, so a restart neither repeats nor postpones a check.
+A corrupt part is reported to the coordinator and repaired, just as if a job had read it. The time of a part's last
+check is the modification time of its checksum file, so a restart neither repeats nor postpones a check.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ if TYPE_CHECKING:
 
 INTERVAL_S_MIN = 30.0
 INTERVAL_S_MAX = 7 * 86_400.0
-MEAN_BYTES_PER_S = 256 << 10  # which gives the interval between these limits
+MEAN_BYTES_PER_S = 256 << 10  # the average read rate, which determines the interval within these limits
 PEAK_BYTES_PER_S = 32 << 20
-_PART_BYTES_MIN = 256 << 10  # that a part counts for: each costs a seek
+_PART_BYTES_MIN = 256 << 10  # the minimum size charged per part, because each costs a seek
 _PIECE_BYTES = 4 << 20
 _PAUSE_S_MAX = 60.0
 
 
 class PartScrubber:
-    """See the module. It has a thread from :meth:`start` on.
+    """Periodically verifies all stored parts, on a thread that :meth:`start` creates.
 
     Args:
-        interval_s: between two checks of a part; None: it follows from the bytes that the store has.
+        interval_s: the time between checks of a part. If None, it is derived from the total size of the parts.
     """
 
     def __init__(self, store: PartStore, interval_s: float | None) -> None:
@@ -42,10 +42,10 @@ class PartScrubber:
         self._thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Begins to check, unless it has begun or the interval is 0."""
+        """Starts the thread, unless it is already running or the interval is 0."""
         if self._thread is None and self._interval_s != 0:
             thread = threading.Thread(target=self._run, name="mrcore-scrubber", daemon=True)
-            with contextlib.suppress(RuntimeError):  # no room for a thread now; the caller comes again
+            with contextlib.suppress(RuntimeError):  # no thread can be started now; the caller retries
                 thread.start()
                 self._thread = thread
 
@@ -74,17 +74,18 @@ class PartScrubber:
         return abs(age_s) >= interval_s  # the clock may have been set back
 
     def _check(self, part: HeldPart) -> None:
+        """Reads a part from disk at a limited rate, and marks it as corrupt or records the time of the check."""
         self._is_over.wait(_PART_BYTES_MIN / PEAK_BYTES_PER_S)
         try:
             with contextlib.closing(self._store.open(part.dataset, part.part)) as file:
                 file.drop_cache()
-                piece = memoryview(bytearray(min(_PIECE_BYTES, file.size)))
+                buffer = memoryview(bytearray(min(_PIECE_BYTES, file.size)))
                 for offset in range(0, file.size, _PIECE_BYTES):
-                    if self._is_over.wait(file.read_into(piece, offset) / PEAK_BYTES_PER_S):
+                    if self._is_over.wait(file.read_into(buffer, offset) / PEAK_BYTES_PER_S):
                         return
         except (CorruptionError, InputError) as error:
             self._store.doubt(part.dataset, part.part, error)
-        except (MrcoreError, MemoryError):  # such as too many open files, which says nothing of the part
+        except (MrcoreError, MemoryError):  # not the part's fault, such as too many open files
             return
         else:
             with contextlib.suppress(OSError):
@@ -92,7 +93,7 @@ class PartScrubber:
 
 
 def default_interval_s(held_bytes: int) -> float:
-    """Returns how often a worker checks each part: a little data often, and any amount once a week."""
+    """Returns the seconds between checks of a part. It grows with the stored bytes, up to one week."""
     return min(INTERVAL_S_MAX, max(INTERVAL_S_MIN, held_bytes / MEAN_BYTES_PER_S))
 
 

@@ -1,4 +1,4 @@
-"""Sends files to workers, which keep them as parts of a dataset. Each part goes to one worker; others copy it there."""
+"""Uploads files to workers as dataset parts. Each part is sent to one worker, from which the others copy it."""
 
 from __future__ import annotations
 
@@ -26,15 +26,15 @@ if TYPE_CHECKING:
     from mrcore.wire.dataset_messages import Holder
 
 READ_BYTES = 18 * PIECE_BYTES_MAX  # about a MiB
-AHEAD = 32  # pieces that are on their way without an answer
+AHEAD = 32  # the limit on unacknowledged pieces
 SYNC_S = 300.0
-"""How long a worker may need at the end of a part, until its disk has all of it."""
+"""How long a worker may take to sync a completed part to disk."""
 PATIENCE_S = 30.0
 _PAUSE_S = 0.5
 
 
 class SentPart(NamedTuple):
-    """What was sent: bytes, and XXH3-64 of them."""
+    """The size in bytes and the XXH3-64 checksum of an uploaded part."""
 
     size: int
     check: bytes
@@ -43,38 +43,42 @@ class SentPart(NamedTuple):
 def send_part(
     holders: Sequence[Holder], dataset: str, key: bytes, number: int, path: bytes, is_over: Event | None = None
 ) -> SentPart:
-    """Sends a file to the first worker that takes it. Which one is asked first depends on the number.
+    """Uploads a file to the first worker that accepts it. The part number determines which is tried first.
 
     Args:
-        is_over: nobody wants the part any more when it is set.
+        is_over: cancels the upload when set.
 
     Raises:
-        DiskFullError: none of them has room.
-        MrcoreError: none of them takes it, or the file cannot be read.
+        DiskFullError: no worker has enough free space.
+        MrcoreError: no worker accepts the part, or the file cannot be read.
     """
-    addresses = [one for at in range(len(holders)) for one in holders[(at + number) % len(holders)].addresses]
-    give_up = math.inf
-    last = MrcoreError("no worker is available")
+    addresses = [
+        address for index in range(len(holders)) for address in holders[(index + number) % len(holders)].addresses
+    ]
+    deadline = math.inf
+    last_error = MrcoreError("no worker is available")
     while addresses:
         for address in list(addresses):
             try:
                 return _send(address, dataset, key, number, path, is_over or Event())
             except DiskFullError as error:
                 addresses.remove(address)
-                last = error
+                last_error = error
             except CUT as error:
-                last = MrcoreError(f"cannot send {shown(path)} to the worker at {address}: {error}: see its log")
-                give_up = min(give_up, time.monotonic() + PATIENCE_S)  # a large part may have taken longer until now
-        if addresses and time.monotonic() >= give_up:
+                last_error = MrcoreError(f"cannot send {shown(path)} to the worker at {address}: {error}: see its log")
+                # The timeout starts at the first failure, because a large part may take longer than it to send.
+                deadline = min(deadline, time.monotonic() + PATIENCE_S)
+        if addresses and time.monotonic() >= deadline:
             break
         time.sleep(_PAUSE_S if addresses else 0)
-    raise last
+    raise last_error
 
 
 def _send(address: str, dataset: str, key: bytes, number: int, path: bytes, is_over: Event) -> SentPart:
+    """Uploads a file to one address, on a pooled connection if that works and otherwise on a new one."""
     connection = take_connection(address, list_name(dataset))
     if connection is not None:
-        with contextlib.suppress(*CUT):  # the other side ends a connection on which nothing was said for a while
+        with contextlib.suppress(*CUT):  # the worker closes idle connections
             return _send_on(connection, address, dataset, number, path, is_over)
     return _send_on(DataConnection(address, list_name(dataset), key), address, dataset, number, path, is_over)
 
@@ -82,11 +86,11 @@ def _send(address: str, dataset: str, key: bytes, number: int, path: bytes, is_o
 def _send_on(
     connection: DataConnection, address: str, dataset: str, number: int, path: bytes, is_over: Event
 ) -> SentPart:
-    """Sends a file on a connection, and leaves that to the next part."""
+    """Uploads a file on a connection, and then returns the connection to the pool."""
     upload = os.urandom(8).hex()
     size = 0
     check = xxh3_64()
-    ahead = 0
+    unacknowledged = 0
     try:
         for piece in _pieces(path):
             if is_over.is_set():
@@ -94,13 +98,13 @@ def _send_on(
             connection.give(number, upload, size, piece)
             check.update(piece)
             size = size + len(piece)
-            ahead = ahead + 1
-            if ahead > AHEAD:
+            unacknowledged = unacknowledged + 1
+            if unacknowledged > AHEAD:
                 _take_answer(connection, address)
-                ahead -= 1
+                unacknowledged -= 1
         connection.give(number, upload, size, b"", check.digest())
         connection.wait_longer(SYNC_S)
-        for _ in range(ahead + 1):
+        for _ in range(unacknowledged + 1):
             _take_answer(connection, address)
     except BaseException:
         connection.close()
@@ -120,9 +124,10 @@ def _pieces(path: bytes) -> Iterator[bytes]:
 
 
 def _take_answer(connection: DataConnection, address: str) -> None:
+    """Reads the reply to one piece, and raises an error unless the worker stored it."""
     answer = connection.answer()
     if answer.kind is Kind.FULL:
-        how = "free some, or raise its --disk"
-        raise DiskFullError(f"no space left for parts of datasets on the worker at {address}: {how}")
+        remedy = "free some, or raise its --disk"
+        raise DiskFullError(f"no space left for parts of datasets on the worker at {address}: {remedy}")
     if answer.kind is not Kind.STORED:
-        raise ProtocolError(f"it answers with {answer.kind.name.lower()}")
+        raise ProtocolError(f"the worker rejected the upload with the status {answer.kind.name.lower()}")

@@ -1,15 +1,15 @@
-"""The parts of datasets on the disk of a worker::
+"""Stores dataset parts on a worker's disk::
 
     datasets/ID/key         sealed: the key with which the parts of a dataset are read
     datasets/ID/N           part N
     datasets/ID/N.sums      checksums of its blocks
-    datasets/ID/N.NAME.new  a part on its way
+    datasets/ID/N.NAME.new  a part that is being written
 
-ID is that of an attempt to write a dataset, so parts of different ones never meet. A worker that is started again finds
-its parts, and removes what was on its way.
+ID identifies one attempt to write a dataset, so parts from different attempts never mix. A restarted worker finds its
+parts and deletes the incomplete ones.
 
-A part that is damaged, or cannot be read, stays until the coordinator wants it gone: it may be the last copy, and most
-of its blocks are right.
+A corrupt or unreadable part is kept until the coordinator orders its deletion: it may be the last replica, and most of
+its blocks are still good.
 """
 
 from __future__ import annotations
@@ -40,19 +40,18 @@ _KEY = b"key"
 _NEW = b".new"
 _ID = re.compile(rb"[0-9a-f]{32}")
 _NUMBER = re.compile(rb"0|[1-9][0-9]{0,9}")
-_ENDS = 64  # locks for parts that get their names; two parts may share one
+_ENDS = 64  # the number of striped locks that guard moving a part into place
 
 
 class PartStore:
-    """See the module. Any thread may call it.
+    """The dataset parts on one worker's disk. It is thread-safe.
 
     Args:
-        folder: ``datasets``; made if it is not there.
-        disk: the budget of all files of the worker.
-        added: is told of each part that is there from now on, in the order in which they come and go, and again when
-            something about it has changed. It must not wait for anything.
-        gone: is told of each part that is not there any more, and why.
-        note: takes lines for the log.
+        folder: the ``datasets`` directory, which is created if necessary.
+        disk: the disk budget for all of the worker's files.
+        added: called when a part is added or its state changes, in the order of the changes. It must not block.
+        gone: called with the dataset, the part number and the reason when a part is removed.
+        note: writes a line to the log.
     """
 
     def __init__(
@@ -72,42 +71,43 @@ class PartStore:
         self._ends = [threading.Lock() for _ in range(_ENDS)]
         self._held: dict[str, dict[int, HeldPart]] = {}
         self._keys: dict[str, bytes] = {}
-        self._coming: Counter[str] = Counter()  # by dataset, parts that are on their way
-        self._bytes = 0  # of what is held
+        self._coming: Counter[str] = Counter()  # the number of writes in progress, by dataset
+        self._bytes = 0  # the total size of the stored parts
         os.makedirs(folder, 0o700, exist_ok=True)
         for name in sorted(os.listdir(folder)):
             try:
-                found = os.listdir(os.path.join(folder, name)) if _ID.fullmatch(name) else None
+                file_names = os.listdir(os.path.join(folder, name)) if _ID.fullmatch(name) else None
             except OSError:
-                found = None
-            if found is None:
+                file_names = None
+            if file_names is None:
                 note(f"{shown(os.path.join(folder, name))} is not a dataset, and is left untouched")
             else:
-                self._find(name.decode(), found)
+                self._find(name.decode(), file_names)
 
-    def _find(self, dataset: str, found: list[bytes]) -> None:
-        """Lists the parts that an earlier process has left, and removes what was on its way."""
-        folder = os.path.join(self._folder, dataset.encode())
-        for name in found:
-            if name.endswith(_NEW) or (name.endswith(SUMS) and name.removesuffix(SUMS) not in found):
-                _remove(os.path.join(folder, name))
+    def _find(self, dataset: str, file_names: list[bytes]) -> None:
+        """Loads the parts and key that an earlier process left for a dataset, and deletes incomplete files."""
+        directory = os.path.join(self._folder, dataset.encode())
+        for name in file_names:
+            if name.endswith(_NEW) or (name.endswith(SUMS) and name.removesuffix(SUMS) not in file_names):
+                _remove(os.path.join(directory, name))
             elif _NUMBER.fullmatch(name) and int(name) < PARTS_MAX:
                 self._find_part(dataset, int(name))
         key = None
         with contextlib.suppress(CorruptionError, InputError):  # the coordinator will send it again
-            key = read_sealed(os.path.join(folder, _KEY))
+            key = read_sealed(os.path.join(directory, _KEY))
         if key is not None and len(key) == KEY_BYTES:
             self._keys[dataset] = key
         self._clear(dataset)
 
     def _find_part(self, dataset: str, part: int) -> None:
+        """Indexes a part found on disk, and marks it as corrupt if its checksums are missing or its size is wrong."""
         path = self.path(dataset, part)
         size = 0
         sums = None
         try:
             status = os.stat(path)
             size = status.st_size
-            if status.st_nlink == 1:  # else it is the output of a job, too, and counted there
+            if status.st_nlink == 1:  # otherwise it is also a job's output, and is counted there
                 self._disk.give(-size)
             sums = read_sums(path)
             reason = "its checksums or some of its bytes are missing"
@@ -120,51 +120,51 @@ class PartStore:
         self._bytes += size
         self._held.setdefault(dataset, {})[part] = HeldPart(dataset, part, size, check, is_damaged)
 
-    # ---- what is here ---------------------------------------------------------------------------
+    # ---- queries ---------------------------------------------------------------------------
 
     def path(self, dataset: str, part: int) -> bytes:
         """Returns the path that a part has, or would have."""
         return os.path.join(self._folder, dataset.encode(), b"%d" % part)
 
-    def tell(self, take: Callable[[list[HeldPart]], None]) -> None:
-        """Gives ``take`` all parts that are here. None comes or goes meanwhile, so it must not wait for anything."""
+    def tell(self, callback: Callable[[list[HeldPart]], None]) -> None:
+        """Passes the list of all stored parts to a callback. It runs under the lock, so it must not block."""
         with self._lock:
-            take([one for dataset, parts in self._held.items() for one in self._marked(dataset, parts.values())])
+            callback([part for dataset, parts in self._held.items() for part in self._marked(dataset, parts.values())])
 
     def _marked(self, dataset: str, parts: Iterable[HeldPart]) -> list[HeldPart]:
-        """Returns parts of a dataset as the coordinator hears of them: with the owner."""
+        """Returns the parts with the owner mark by which a coordinator recognizes its own datasets."""
         key = self._keys.get(dataset)
         owner = b"" if key is None else owner_mark(key)
         return [msgspec.structs.replace(part, owner=owner) for part in parts]
 
-    def say_again(self, dataset: str, part: int, wanted: HeldPart | None = None) -> bool:
-        """Tells of a part once more if it is here, because the coordinator may not know that.
+    def say_again(self, dataset: str, part: int, expected: HeldPart | None = None) -> bool:
+        """Reports a stored part to the coordinator, which may not know of it. Returns whether it was reported.
 
         Args:
-            wanted: only if it is sound, and this one.
+            expected: if given, the part is reported only if it is intact and matches this description.
         """
         with self._lock:
             facts = self._held.get(dataset, {}).get(part)
-            if facts is None or wanted not in (None, facts):
+            if facts is None or expected not in (None, facts):
                 return False
             self._added(*self._marked(dataset, [facts]))
             return True
 
     def has(self, dataset: str, part: int) -> bool:
-        """Whether a part is here."""
+        """Returns whether a part is stored here."""
         return part in self._held.get(dataset, ())
 
     def has_any(self, dataset: str) -> bool:
-        """Whether there are parts of a dataset here."""
+        """Returns whether any part of a dataset is stored here."""
         return bool(self._held.get(dataset))
 
     def keys(self) -> dict[str, bytes]:
-        """Returns the keys of the datasets of which there are parts."""
+        """Returns the keys of the stored datasets, by dataset id."""
         return dict(self._keys)
 
     @property
     def held_bytes(self) -> int | None:
-        """The bytes of all parts; None: some are on their way."""
+        """The total size of the stored parts in bytes, or None while any part is being written."""
         return None if self._coming.total() else self._bytes
 
     def open(self, dataset: str, part: int) -> CheckedFile:
@@ -172,7 +172,7 @@ class PartStore:
         return CheckedFile(self.path(dataset, part))
 
     def doubt(self, dataset: str, part: int, error: MrcoreError) -> None:
-        """Notes that a part could not be read as it was written, and tells of that once."""
+        """Marks a part as corrupt after a failed read, and reports it the first time."""
         with self._lock:
             facts = self._held.get(dataset, {}).get(part)
             if facts is not None and not facts.is_damaged:
@@ -180,24 +180,24 @@ class PartStore:
                 self._held[dataset][part] = msgspec.structs.replace(facts, is_damaged=True)
                 self.say_again(dataset, part)
 
-    # ---- what comes and goes ----------------------------------------------------------------------
+    # ---- adding and removing parts ----------------------------------------------------------------------
 
     def keep_key(self, dataset: str, key: bytes) -> None:
-        """Learns the key of a dataset, which is on the disk as long as there are parts."""
+        """Stores a dataset's key. The key is kept on disk for as long as the dataset has parts here."""
         with self._lock:
-            is_lost = dataset not in self._keys and self.has_any(dataset)
+            is_key_file_lost = dataset not in self._keys and self.has_any(dataset)
             self._keys[dataset] = key
-            if is_lost:
+            if is_key_file_lost:
                 write_sealed(self._key_of(dataset), key)
 
     def _key_of(self, dataset: str) -> bytes:
         return os.path.join(self._folder, dataset.encode(), _KEY)
 
     def _prepare(self, dataset: str) -> None:
-        """Makes the folder of a dataset, and writes the key there, if that is not done.
+        """Creates a dataset's directory and key file, unless they exist.
 
         Raises:
-            MrcoreError: the disk does not take it.
+            MrcoreError: they cannot be written.
         """
         path = self._key_of(dataset)
         with self._lock:
@@ -208,7 +208,7 @@ class PartStore:
                 write_sealed(path, self._keys[dataset])
 
     def _clear(self, dataset: str) -> None:
-        """Removes the folder of a dataset of which there are no parts."""
+        """Removes a dataset's directory if it has no parts and no writes in progress."""
         with self._lock:
             if self._held.get(dataset) or self._coming[dataset]:
                 return
@@ -218,7 +218,10 @@ class PartStore:
                 os.rmdir(os.path.join(self._folder, dataset.encode()))
 
     def begin(self, dataset: str, part: int, name: str) -> CheckedWriter:
-        """Begins to write a part; ``name`` tells it from others that write the same one. End it, or abandon it."""
+        """Returns a writer for a new part, which the caller must pass to :meth:`end` or :meth:`abandon`.
+
+        ``name`` distinguishes concurrent writers of the same part.
+        """
         with self._coming_to(dataset):
             self._prepare(dataset)
             writer = CheckedWriter(self.path(dataset, part) + b".%s%s" % (name.encode(), _NEW), self._disk)
@@ -227,7 +230,7 @@ class PartStore:
 
     @contextlib.contextmanager
     def _coming_to(self, dataset: str) -> Iterator[None]:
-        """Keeps the folder of a dataset while the body runs."""
+        """Protects a dataset's directory from removal while the body runs."""
         self._count(dataset, 1)
         try:
             yield
@@ -242,36 +245,39 @@ class PartStore:
                 del self._coming[dataset]
 
     def abandon(self, dataset: str, writer: CheckedWriter) -> None:
-        """Removes what was written of a part."""
+        """Deletes a partially written part."""
         with contextlib.suppress(OSError):
             writer.abandon()
         self._count(dataset, -1)
         self._clear(dataset)
 
     def end(self, writer: CheckedWriter, facts: HeldPart, *, replaces: bool = True) -> None:
-        """Takes a part that was written. It may have come by another way meanwhile.
+        """Verifies a fully written part and adds it to the store, unless an identical one has arrived meanwhile.
 
         Args:
-            replaces: whether other bytes give way to it: the facts are those that the coordinator has on record.
+            replaces: whether to overwrite a different existing part. Use it only if ``facts`` comes from the
+                coordinator's records.
 
         Raises:
-            MrcoreError: it is not as it should be, other bytes stay in its place, or the disk does not take it.
+            MrcoreError: the part does not match ``facts``, a different part exists and may not be replaced, or the
+                write fails.
         """
         if self.say_again(facts.dataset, facts.part, facts):
             return self.abandon(facts.dataset, writer)
-        with self._coming_to(facts.dataset), self._ends[facts.part % _ENDS]:  # or it could get the checksums of another
+        # Without the lock, the part could end up with another writer's checksums.
+        with self._coming_to(facts.dataset), self._ends[facts.part % _ENDS]:
             if not replaces and self.has(facts.dataset, facts.part):
                 self.abandon(facts.dataset, writer)
                 raise CorruptionError(f"a different part already exists: {shown(self.path(facts.dataset, facts.part))}")
-            self._count(facts.dataset, -1)  # of the writer
+            self._count(facts.dataset, -1)  # release the count that begin() took for the writer
             writer.finish(self.path(facts.dataset, facts.part), facts.size_bytes, facts.check)
             return self._take(facts)
 
     def link(self, source: bytes, facts: HeldPart) -> None:
-        """Takes the output of a task as a part. Errors are those of
-        :func:`mrcore.storage.outputs.checked_parts.link_checked`.
+        """Adds a task's output as a part by hard-linking it.
 
-        Nobody else may link or copy the same part at the time.
+        No other thread may link or copy the same part concurrently. Raises the same errors as
+        :func:`mrcore.storage.outputs.checked_parts.link_checked`.
         """
         if self.say_again(facts.dataset, facts.part, facts):
             return
@@ -282,12 +288,12 @@ class PartStore:
             try:
                 link_checked(source, path, facts.size_bytes, facts.check)
             except BaseException:
-                remove_counted(path, self._disk)  # its checksums may have had no room
+                remove_counted(path, self._disk)  # the disk may have been too full for its checksums
                 raise
             self._take(facts)
 
     def mend(self, facts: HeldPart) -> bool:
-        """Returns whether a part is here with the right bytes. If it has lost only its checksums, it gets new ones."""
+        """Returns whether a part is stored with the right bytes, rebuilding its checksums if only they were lost."""
         if self.say_again(facts.dataset, facts.part, facts):
             return True
         if not self.has(facts.dataset, facts.part):
@@ -301,6 +307,7 @@ class PartStore:
         return True
 
     def _take(self, facts: HeldPart) -> None:
+        """Adds or replaces a part in the index, and reports it to the coordinator."""
         with self._lock:
             parts = self._held.setdefault(facts.dataset, {})
             old = parts.get(facts.part)
@@ -309,7 +316,7 @@ class PartStore:
             self.say_again(facts.dataset, facts.part)
 
     def _discard(self, dataset: str, part: int) -> bool:
-        """Removes a part, or what a process has left of it that was killed; returns whether it was listed."""
+        """Deletes a part's files, including any left by a killed process. Returns whether the part was indexed."""
         with self._lock:
             facts = self._held.get(dataset, {}).pop(part, None)
             self._bytes -= 0 if facts is None else facts.size_bytes

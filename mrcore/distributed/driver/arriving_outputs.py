@@ -1,8 +1,8 @@
-"""Outputs on their way into the driver's folder.
+"""Brings task outputs into the driver's directory.
 
-Most are fetched from the workers that hold them. A worker that sees the folder, because both machines have the same
-file system, has put its output there before it says that the task is done. Then only the name is left to be changed,
-from that of the attempt to that of the task. Of a part that a task has uploaded to a store, only the receipt comes.
+Most outputs are fetched from the workers that hold them. A worker that shares a file system with the driver puts its
+output in the directory before it reports the task as done. The file then only has to be renamed from the attempt's name
+to the task's. For a part that a task uploaded to an object store, only the receipt is transferred.
 """
 
 from __future__ import annotations
@@ -33,23 +33,23 @@ if TYPE_CHECKING:
 
 
 class OutputTaker(Protocol):
-    """The job of the driver."""
+    """The callbacks through which the driver's job learns the outcome of each fetch."""
 
     def arrived(self, output: AttemptId) -> None:
-        """An output is in the folder, under the name of its task."""
+        """Called when an output is in the driver's directory, under its task's name."""
         ...
 
     def missed(self, output: AttemptId, reason: LossReason) -> bool:
-        """An output cannot be had now. Returns whether somebody still waits for it."""
+        """Called when an output cannot be fetched now. Returns whether the job still needs it."""
         ...
 
     def stuck(self, error: MrcoreError) -> None:
-        """This machine cannot take outputs any more."""
+        """Called after a fatal error that prevents this machine from receiving outputs."""
         ...
 
 
 class _Listed:
-    """An output that lists parts, some of which have not come."""
+    """A fetched output that is a list of part files, some of which have not arrived yet."""
 
     def __init__(self, news: Fetched, parts: Iterable[str]) -> None:
         self.news = news
@@ -58,17 +58,17 @@ class _Listed:
 
 
 class ArrivingOutputs:
-    """See the module. All calls are made on the thread of the loop.
+    """Fetches task outputs into the driver's directory. Used only on the event loop thread.
 
     Args:
-        folder: where outputs come.
-        sync: whether they have to be durable when they are there.
-        taker: hears of them.
-        tls: for connections to the workers' data ports.
-        hedge: ask others for outputs that are late.
+        folder: the destination directory.
+        sync: whether outputs must be durable before they count as arrived.
+        taker: is notified of arrivals and failures.
+        tls: the context for connections to the workers' data ports.
+        hedge: whether to send a hedged request to another replica when a fetch is slow.
 
     Attributes:
-        fetched_bytes: of all outputs that have come over the network.
+        fetched_bytes: the total size of the outputs fetched over the network.
     """
 
     def __init__(
@@ -92,7 +92,7 @@ class ArrivingOutputs:
         self._listed: dict[AttemptId, _Listed] = {}
 
     def find(self, output: AttemptId, size: int) -> bool:
-        """Whether a worker has put an output into the folder. If so, it gets the name of its task."""
+        """Returns whether a worker has put an output in the directory, and if so renames it after its task."""
         name = str(output).encode()
         if not is_in(self._folder, name, size):
             return False
@@ -100,16 +100,16 @@ class ArrivingOutputs:
         return True
 
     def fetch(self, message: OutputAt, *, is_result: bool = False) -> None:
-        """Fetches an output from its holder. ``is_result`` says that its step writes final part files."""
+        """Starts fetching an output from its worker. ``is_result`` means that its step writes final part files."""
         file = message.file
         step = message.output.job
-        if not file.addresses:  # an earlier run has fetched it, and somebody has removed it
+        if not file.addresses:  # an earlier run fetched it, and the file has since been deleted
             self._taker.missed(message.output, LossReason.MISSING)
             return
         if step not in self._fetchers:
 
-            def tell(news: Fetched | ReportLost | MrcoreError) -> None:
-                self._loop.soon(lambda: self._hear(news))
+            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+                self._loop.soon(lambda: self._hear(event))
 
             key = b"" if message.key is None else message.key.key
             self._fetchers[step] = Fetcher(
@@ -118,89 +118,95 @@ class ArrivingOutputs:
         self._fetchers[step].add([input_of(file, WHOLE)])
 
     def forget(self, step: str) -> None:
-        """Fetches nothing of a step any more."""
+        """Cancels all fetches of a step."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
             fetcher.close()
-        self._listed = {output: one for output, one in self._listed.items() if output.job != step}
+        self._listed = {output: multipart for output, multipart in self._listed.items() if output.job != step}
 
     def close(self) -> None:
-        """Fetches nothing any more."""
+        """Cancels all fetches."""
         for step in list(self._fetchers):
             self.forget(step)
 
     def _path(self, output: AttemptId) -> bytes:
         return os.path.join(self._folder, output.task_name.encode())
 
-    def _hear(self, news: Fetched | ReportLost | MrcoreError) -> None:
-        if isinstance(news, MrcoreError):
-            self._taker.stuck(news)
+    def _hear(self, event: Fetched | ReportLost | MrcoreError) -> None:
+        """Handles the arrival or loss of an output or one of its part files, or a fatal fetch error."""
+        if isinstance(event, MrcoreError):
+            self._taker.stuck(event)
             return
-        if isinstance(news, Fetched):
-            self.fetched_bytes += news.size
-        name, mark, _ = news.input.name.partition(".part-")
+        if isinstance(event, Fetched):
+            self.fetched_bytes += event.size
+        name, part_marker, _ = event.input.name.partition(".part-")
         output = parse_attempt(name)
         if output.job not in self._fetchers:
             return
-        if isinstance(news, ReportLost):
-            if (listed := self._listed.pop(output, None)) is not None:
-                self._fetchers[output.job].forget(listed.fetched)  # another attempt will have others
-            if self._taker.missed(output, news.reason) and not mark:
-                self._fetchers[output.job].insist(news)
-        elif not mark:
-            self._begin(output, news)
-        elif (listed := self._listed.get(output)) is None:
-            self._fetchers[output.job].forget([news])  # the output has been lost meanwhile
+        if isinstance(event, ReportLost):
+            if (multipart := self._listed.pop(output, None)) is not None:
+                self._fetchers[output.job].forget(multipart.fetched)  # a new attempt will write different parts
+            if self._taker.missed(output, event.reason) and not part_marker:
+                self._fetchers[output.job].insist(event)
+        elif not part_marker:
+            self._begin(output, event)
+        elif (multipart := self._listed.get(output)) is None:
+            self._fetchers[output.job].forget([event])  # the output has been lost meanwhile
         else:
-            listed.missing.discard(news.input.name)
-            listed.fetched.append(news)
-            if not listed.missing:
+            multipart.missing.discard(event.input.name)
+            multipart.fetched.append(event)
+            if not multipart.missing:
                 self._finish(output, self._listed.pop(output).news)
 
-    def _begin(self, output: AttemptId, news: Fetched) -> None:
-        """Takes an output. If it lists parts, these are fetched first."""
+    def _begin(self, output: AttemptId, fetched: Fetched) -> None:
+        """Publishes a fetched output. If it is a list of part files, fetches those first."""
         try:
-            parts = read_list(news.path)
+            parts = read_list(fetched.path)
         except FileNotFoundError:  # see _finish
             parts = []
         if not parts:
-            self._finish(output, news)
+            self._finish(output, fetched)
             return
-        places = news.input.places
-        wanted = [Input(os.fsdecode(one.name), WHOLE, places, one.size, bytes.fromhex(one.check)) for one in parts]
-        names = [one.name for one in wanted]
+        places = fetched.input.places
+        part_inputs = [
+            Input(os.fsdecode(part.name), WHOLE, places, part.size, bytes.fromhex(part.check)) for part in parts
+        ]
+        names = [part.name for part in part_inputs]
         if not all(is_output(name) and name.startswith(f"{output}.part-") for name in names):
-            self._fetchers[output.job].forget([news])
+            self._fetchers[output.job].forget([fetched])
             self._taker.missed(output, LossReason.CORRUPT)
             return
-        self._listed[output] = _Listed(news, names)
-        self._fetchers[output.job].add(wanted)
+        self._listed[output] = _Listed(fetched, names)
+        self._fetchers[output.job].add(part_inputs)
 
-    def _finish(self, output: AttemptId, news: Fetched) -> None:
+    def _finish(self, output: AttemptId, fetched: Fetched) -> None:
+        """Renames a complete output after its task, and reports its arrival."""
         try:
-            publish(news.path, self._path(output))
+            publish(fetched.path, self._path(output))
         except MrcoreError as error:
-            # After a new connection, find_earlier() looks for outputs on another thread, and may have taken this one.
-            if os.path.lexists(news.path) or not os.path.lexists(self._path(output)):
+            # After a reconnection, find_earlier() runs on another thread, and may already have renamed this output.
+            if os.path.lexists(fetched.path) or not os.path.lexists(self._path(output)):
                 self._taker.stuck(error)
                 return
-        self._fetchers[output.job].forget([news])
+        self._fetchers[output.job].forget([fetched])
         self._taker.arrived(output)
 
 
 def find_earlier(place: JobFiles, output: AttemptId, size: int, check: int) -> bool:
-    """Whether an output has come during an earlier run of the job. If so, it gets the name of its task.
+    """Returns whether an earlier run of the job left an intact output, and if so renames it after its task.
 
-    It may have that name already, or still that of its attempt if a worker has put it there when the driver was gone,
-    or an interrupted commit has moved it. Reads all of it.
+    The file may already have that name. It may also still have its attempt's name, if a worker delivered it while the
+    driver was gone, or an interrupted commit may have moved it. The whole file is read to verify it.
 
     Args:
-        size, check: of the output, as the coordinator knows them.
+        size, check: the output's size and checksum according to the coordinator.
     """
     path = os.path.join(place.folder, output.task_name.encode())
     if not os.path.lexists(path):
-        put = os.path.join(place.folder, str(output).encode())
-        found = put if os.path.lexists(put) else place.adopt(shown_attempt(output).job, output.task)
-        if found is not None and is_as_written(found, size, check):
-            with contextlib.suppress(MrcoreError):  # it may have been fetched just now, and have its name meanwhile
-                publish(found, path)
+        attempt_path = os.path.join(place.folder, str(output).encode())
+        candidate = (
+            attempt_path if os.path.lexists(attempt_path) else place.adopt(shown_attempt(output).job, output.task)
+        )
+        if candidate is not None and is_as_written(candidate, size, check):
+            with contextlib.suppress(MrcoreError):  # a concurrent fetch may have just published it
+                publish(candidate, path)
     return os.path.lexists(path) and is_as_written(path, size, check)

@@ -1,4 +1,4 @@
-"""What is said and asked of a job whose workers check each other's results (:mod:`mrcore.scheduler.verification`)."""
+"""The driver's checks and messages for jobs with result verification (:mod:`mrcore.scheduler.verification`)."""
 
 from __future__ import annotations
 
@@ -21,62 +21,66 @@ if TYPE_CHECKING:
     from mrcore.scheduler.ledger import JobLedger
 
 CHECKED_BYTES = 128 << 20
-"""What a task may hold if nobody says it. It has to be the same on all workers, because with less memory a task writes
-more runs, and so other bytes."""
+"""The default memory budget of a verified task.
+
+It must be the same on all workers, because a task with less memory spills more runs and so writes different bytes.
+"""
 _DIGITS = 16
 
 
-def told_cost(further: int, workers: int) -> str:
-    """Returns what it costs to have results checked, before the job starts.
+def told_cost(extra_runs: int, workers: int) -> str:
+    """Returns a note on the cost of result verification, to show before the job starts.
 
     Args:
-        further: how many further workers run each task.
-        workers: how many are there; 0: none has come yet.
+        extra_runs: the number of additional workers that run each task.
+        workers: the number of workers in the cluster, or 0 if none has joined yet.
 
     Raises:
-        UsageError: there are some, and too few.
+        UsageError: the cluster has workers, but too few.
     """
-    times = further + 1
+    times = extra_runs + 1
     if 0 < workers < times:
-        who = "is 1 worker" if workers == 1 else f"are {workers} workers"
-        raise UsageError(f"--verify-tasks {further} needs {times} workers, and there {who}: start more, or omit it")
+        available = "is 1 worker" if workers == 1 else f"are {workers} workers"
+        raise UsageError(
+            f"--verify-tasks {extra_runs} needs {times} workers, and there {available}: start more, or omit it"
+        )
     return f"each task runs {times} times, on different workers: the job takes about {times} times the processor time"
 
 
 def check_targets(tasks: Sequence[TaskSpec]) -> None:
-    """Refuses tasks whose attempts write files that differ.
+    """Rejects tasks that cannot be verified because each attempt's output would differ.
 
     Raises:
-        UsageError: one writes into several folders, and its output lists files by the name of the attempt.
+        UsageError: a task writes into several directories, so its output lists files by the attempt's name.
     """
     if any(isinstance(task.target, PartWrite) and task.target.folders for task in tasks):
-        raise UsageError("--verify-tasks needs a single output folder: write to one, or remove --verify-tasks")
+        raise UsageError("--verify-tasks needs a single output directory: write to one, or remove --verify-tasks")
 
 
 def hear_checks(
     record: AnswerGiven | WorkerEvicted, tasks: StepTasks, job: JobLedger, reports: AttemptReports, watcher: Watcher
 ) -> None:
-    """Takes what a driver hears of answers, for the job's record and its user.
+    """Reports a worker's eviction to the user, or updates the job's record for a result under verification.
 
     Args:
-        record: which the ledger ``job`` has already.
-        tasks: of the step.
+        record: a journal record that has already been applied to the ledger ``job``.
+        tasks: the tasks of the record's step.
     """
     attempt = AttemptId(record.job, record.stage, record.task, record.attempt)
     if isinstance(record, WorkerEvicted):
         watcher.say(Noted("evicted", told_eviction(record, shown_attempt), shown_attempt(attempt)))
         return
     tasks.last_answer = attempt
-    agreed = agreeing(job.stages[record.stage].answers[record.task])[record.digest]
-    if len(agreed) <= job.options.verify_tasks:  # otherwise its commit follows
+    agreeing_answers = agreeing(job.stages[record.stage].answers[record.task])[record.digest]
+    if len(agreeing_answers) <= job.options.verify_tasks:  # otherwise its commit follows
         reports.set_aside(attempt)
 
 
 def told_eviction(record: WorkerEvicted, shown: Callable[[AttemptId], AttemptId] = lambda attempt: attempt) -> str:
-    """Returns the evidence against a worker in one line: attempts, workers, and the beginnings of both digests.
+    """Returns one line of evidence against an evicted worker: the attempts, workers and digest prefixes.
 
     Args:
-        shown: returns the name of an attempt that people see.
+        shown: converts an attempt id to the form that users see.
     """
     attempt = shown(AttemptId(record.job, record.stage, record.task, record.attempt))
     others = " and ".join([f"{worker} (attempt {number})" for number, worker in record.others])

@@ -1,4 +1,4 @@
-"""Finds out how to reach the cluster that a user names."""
+"""Builds the connection settings for the cluster that the user named."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ if TYPE_CHECKING:
 
 
 def cluster_at(place: ClusterPlace) -> Cluster:
-    """Returns how to reach a cluster. Its token file says whether the coordinators check each other.
+    """Returns the connection settings for a cluster. Its token file determines whether the coordinators use PBFT.
 
     Raises:
-        UsageError: an address, the pin or the token cannot be one.
+        UsageError: an address, the certificate pin or the token is invalid.
     """
     addresses = parse_addresses(place.coordinator, COORDINATOR_PORT)
     pin = parse_pin(place.pin) if place.pin else None
     tokens = TokenSource(place.token_file)
-    proves = bool(tokens.secret(GROUP))
-    if proves:
+    is_pbft = bool(tokens.secret(GROUP))
+    if is_pbft:
         from mrcore.distributed.pbft.driver_link import link_to_group
 
         link = link_to_group(addresses, tokens)
@@ -36,5 +36,5 @@ def cluster_at(place: ClusterPlace) -> Cluster:
         replicas=place.replicas,
         hedge=place.hedge,
         verify_tasks=place.verify_tasks,
-        proves=proves,
+        proves=is_pbft,
     )
