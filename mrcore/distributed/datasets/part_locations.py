@@ -78,7 +78,7 @@ class PartLocations:
         lost = [file for file in map(find_remote, references) if file is not None and self._is_lost(file)]
         remaining = len(lost)
 
-        def hear(file: RemoteFile, result: EndRead) -> None:
+        def on_read(file: RemoteFile, result: EndRead) -> None:
             nonlocal remaining
             remaining -= 1
             self._take(file, result)
@@ -89,7 +89,7 @@ class PartLocations:
             then()
         for file in lost:
             position = place_of(_entry_of(file.list, file.number).encode())
-            self._node.ring.read(position, lambda result, file=file: hear(file, result))  # type: ignore[misc]
+            self._node.ring.read(position, lambda result, file=file: on_read(file, result))  # type: ignore[misc]
 
     def _is_lost(self, file: RemoteFile) -> bool:
         """Returns whether a file is a part with no live holder, according to gossip, and no cached lookup."""

@@ -108,12 +108,12 @@ class ArrivingOutputs:
             return
         if step not in self._fetchers:
 
-            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+            def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
                 self._loop.soon(lambda: self._hear(event))
 
             key = b"" if message.key is None else message.key.key
             self._fetchers[step] = Fetcher(
-                self._folder, step, key, tell, tls=self._tls, sync=self._sync, evict=is_result, hedge=self._hedge
+                self._folder, step, key, on_event, tls=self._tls, sync=self._sync, evict=is_result, hedge=self._hedge
             )
         self._fetchers[step].add([input_of(file, WHOLE)])
 
