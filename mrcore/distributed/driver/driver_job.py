@@ -1,7 +1,7 @@
-"""A driver's side of its job in a cluster: it submits steps, keeps their books, and fetches their outputs.
+"""The driver's side of a cluster job: submits steps, tracks their state, and fetches their outputs.
 
-The coordinator tells it the records of the journal that are about its steps, so it has the same ledger of them. What it
-waits for when a connection breaks, it asks for again on the next one.
+The coordinator forwards the journal records of the job's steps, so the driver keeps an identical ledger of them.
+Requests that are outstanding when the connection breaks are repeated on the next one.
 """
 
 from __future__ import annotations
@@ -53,16 +53,16 @@ FAULTS_TOLD_MAX = 5
 
 
 class Cluster(NamedTuple):
-    """How a driver reaches a cluster.
+    """The settings with which a driver connects to a cluster and runs jobs on it.
 
     Attributes:
-        link: makes the connection of a job to the coordinator.
-        tls: for connections to the workers' data ports.
-        replicas: how many workers are to have each output that others read.
-        hedge: whether readers ask others for outputs that are late.
-        detours: by the address of a data port that the driver cannot reach, one that leads there.
-        verify_tasks: how many further workers run each task, and have to agree.
-        proves: whether the coordinators sign what a job has come to.
+        link: creates a job's connection to the coordinator.
+        tls: the context for connections to the workers' data ports.
+        replicas: the number of workers that should hold each intermediate output.
+        hedge: whether readers send a hedged request to another replica when a fetch is slow.
+        detours: maps the address of a data port that the driver cannot reach to the address of a tunnel to it.
+        verify_tasks: the number of additional workers that run each task and must agree on its result.
+        proves: whether the coordinators sign the job's results, as PBFT coordinators do.
     """
 
     link: Callable[[EventLoop, wire.OpenJob, LinkOwner], DriverLink]
@@ -74,34 +74,36 @@ class Cluster(NamedTuple):
     proves: bool = False
 
     def led(self, message: wire.OutputAt) -> wire.OutputAt:
-        """Returns where an output is, by addresses that lead there from this machine."""
-        first, *others = [
-            tuple([self.detours.get(one, one) for one in places])
-            for places in (message.file.addresses, *message.file.copies)
+        """Returns an output's location with unreachable addresses replaced by the addresses of their tunnels."""
+        primary, *copies = [
+            tuple([self.detours.get(address, address) for address in addresses])
+            for addresses in (message.file.addresses, *message.file.copies)
         ]
-        file = msgspec.structs.replace(message.file, addresses=first, copies=tuple(others))
+        file = msgspec.structs.replace(message.file, addresses=primary, copies=tuple(copies))
         return msgspec.structs.replace(message, file=file)
 
 
 class _Step(NamedTuple):
     tasks: StepTasks
     submission: Submission
-    stays: bool  # its outputs are fetched only when somebody asks for them
+    stays: bool  # outputs stay on the workers, and are fetched only on request
 
 
 class DriverJob:
-    """See the module. The thread that wants the job makes it; all later calls are made on the thread of the loop.
+    """Tracks one job's steps and outputs on a cluster.
+
+    It is created on the thread that runs the job. All later calls must come from the event loop thread.
 
     Args:
-        name: of the job; those of its steps begin with it.
-        cluster: where it runs.
-        folder: outputs come here.
-        sync: whether they have to be durable then.
-        watcher: is told what happens.
-        opened: gets the answer each time that the job is open, or the error that keeps it from that.
+        name: the job's name, which is the prefix of its step names.
+        cluster: the cluster that runs the job.
+        folder: the directory that receives outputs.
+        sync: whether fetched outputs must be durable.
+        watcher: receives the job's events.
+        opened: receives the coordinator's reply each time the job is opened, and any connection errors.
 
     Attributes:
-        left: set when the job is over, and no worker runs anything of it.
+        left: set when the driver has left the job and no worker is running its tasks.
     """
 
     def __init__(
@@ -122,21 +124,22 @@ class DriverJob:
         self._opened = opened
         self.left = threading.Event()
         self._steps: dict[str, _Step] = {}
-        self._tasks: dict[str, StepTasks] = {}  # the same, for reports
+        self._tasks: dict[str, StepTasks] = {}  # the same steps, for AttemptReports
         self._ledgers: dict[str, Ledger] = {}
-        self._outdated: dict[str, None] = {}  # steps of whose records some may have come while there was no connection
+        self._outdated: dict[str, None] = {}  # steps that may have missed records while disconnected
         self._reports = AttemptReports(watcher, self._tasks, shown_attempt)
-        self._warned: set[str] = set()  # workers' notes of libraries
-        self._workers: dict[str, str] = {}  # their hosts
+        self._warned: set[str] = set()  # library version notes already shown
+        self._workers: dict[str, str] = {}  # each worker's host
         self._fetched_by_workers = 0  # bytes
-        self._faulty: set[str] = set()  # workers of whose local faults the user was told
-        self._latest: dict[tuple[str, int, int], AttemptId] = {}  # by task, the attempt that began last
-        self._blobs: dict[str, bytes] = {}  # by name, the path of the file
+        self._faulty: set[str] = set()  # workers whose local faults were reported to the user
+        self._latest: dict[tuple[str, int, int], AttemptId] = {}  # the most recently started attempt of each task
+        self._blobs: dict[str, bytes] = {}  # each blob's local path, by blob name
         self._unwritten = b""
-        self._wanted: dict[AttemptId, list[Callable[[], None]]] = {}  # outputs, and who waits for them
-        self._lost: dict[tuple[str, int], list[Callable[[], None]]] = {}  # by step and task, of outputs made again
+        self._wanted: dict[AttemptId, list[Callable[[], None]]] = {}  # callbacks that wait for each requested output
+        # Callbacks that wait for a lost output to be recomputed, by step and task.
+        self._lost: dict[tuple[str, int], list[Callable[[], None]]] = {}
         self._arriving = ArrivingOutputs(folder, loop, self, cluster.tls, sync=sync, hedge=cluster.hedge)
-        self._waits: dict[str, str] = {}  # by step, why it waits; with an empty name, why there is no connection
+        self._waits: dict[str, str] = {}  # why each step is waiting; the key "" has the connection error
         opening = wire.OpenJob(name, own_build())
         self._link: DriverLink
         loop.soon(lambda: self._begin(opening))
@@ -144,15 +147,15 @@ class DriverJob:
     def _begin(self, opening: wire.OpenJob) -> None:
         self._link = self._cluster.link(self._loop, opening, self)
 
-    # ---- what the executor wants ----------------------------------------------------------------
+    # ---- calls from the executor ----------------------------------------------------------------
 
     @property
     def network_bytes(self) -> dict[str, int]:
-        """How many bytes of outputs have gone from workers to workers, and to this process. Any thread may ask."""
+        """The output bytes transferred between workers, and to the driver. Safe to read from any thread."""
         return {"network_between_workers": self._fetched_by_workers, "network_to_driver": self._arriving.fetched_bytes}
 
     def offer(self, blobs: dict[str, bytes], unwritten: bytes = b"") -> None:
-        """Names files that the coordinator may ask for, and sends it the job's unwritten blob, if there is one."""
+        """Registers the files that the coordinator may request, and sends the job's memory-only blob, if any."""
         self._blobs.update(blobs)
         self._unwritten = unwritten
         self._send_unwritten()
@@ -162,15 +165,15 @@ class DriverJob:
             self._link.say(BlobPiece(name_of_bytes(self._unwritten), 0, self._unwritten))
 
     def submit(self, tasks: StepTasks, submission: Submission, *, stays: bool) -> None:
-        """Has the tasks of a step run. Their results come to the inbox of ``tasks``."""
+        """Submits the tasks of a step. Their results are delivered to ``tasks.inbox``."""
         self._steps[tasks.name] = _Step(tasks, submission, stays)
         self._tasks[tasks.name] = tasks
         self._link.submit(tasks.name, submission)
 
     def want(self, step: str, task: int, then: Callable[[], None]) -> None:
-        """Fetches the output of a task that was done, and calls ``then`` when it is here.
+        """Fetches the output of a finished task, and calls ``then`` once it has arrived.
 
-        If the output is lost, the task is done again.
+        If the output is lost, the task is run again.
         """
         output = self._committed(step, task)
         if output.attempt < 0:
@@ -181,31 +184,31 @@ class DriverJob:
         self._link.say(wire.WantOutput(output))
 
     def error_of(self, step: str) -> MrcoreError | None:
-        """Returns why a step has failed; None: it has not. Any thread may call this."""
-        known = self._steps.get(step)
-        return None if known is None else known.tasks.error
+        """Returns the error that a step failed with, or None. Safe to call from any thread."""
+        state = self._steps.get(step)
+        return None if state is None else state.tasks.error
 
     def _committed(self, step: str, task: int) -> AttemptId:
-        """Returns the attempt whose output is that of a task. Its number is below 0 if there is none."""
+        """Returns a task's committed attempt. The attempt number is negative if there is none."""
         return AttemptId(step, 0, task, self._ledgers[step].jobs[step].stages[0].attempts[task])
 
     def prove(self, step: str, told: Callable[[object], None]) -> None:
-        """See :meth:`mrcore.distributed.driver.driver_link.DriverLink.prove`."""
+        """Requests the coordinators' signed proof of a finished step, and passes it, or None, to the callback."""
         self._link.prove(step, self._ledgers[step].jobs[step].stages[0], told)
 
     def end(self, step: str) -> None:
-        """Forgets a step, whose outputs nobody needs any more."""
+        """Ends a step whose outputs are no longer needed, and drops its state."""
         self._link.say(wire.EndStep(step))
-        for known in (self._steps, self._tasks, self._ledgers):
-            known.pop(step, None)
+        for table in (self._steps, self._tasks, self._ledgers):
+            table.pop(step, None)
         self._latest = {task: attempt for task, attempt in self._latest.items() if task[0] != step}
         self._arriving.forget(step)
 
     def leave(self, keeping: wire.Keeping, *, rests: bool) -> None:
-        """Leaves the job. ``left`` is set when the coordinator has taken note, and no worker runs a task of it.
+        """Leaves the job. ``left`` is set once the coordinator has recorded that and no worker runs the job's tasks.
 
         Args:
-            rests: steps that are not complete run no tasks, until a later run submits them again.
+            rests: pause the incomplete steps, so that they run no tasks until a later run resubmits them.
         """
         if rests:
             for name, step in list(self._steps.items()):
@@ -213,40 +216,40 @@ class DriverJob:
                     self.end(name)
                 elif not _is_complete(self._ledgers[name].jobs[name]):
                     options = msgspec.structs.replace(step.submission.options, build=NO_BUILD)
-                    resting = msgspec.structs.replace(step.submission, options=options)
-                    self._link.submit(name, resting)
+                    paused = msgspec.structs.replace(step.submission, options=options)
+                    self._link.submit(name, paused)
         self._steps.clear()
         self._tasks.clear()
         if not self._link.say(wire.LeaveJob(keeping)):
             self.left.set()
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Closes the connection and cancels all fetches."""
         self._link.close()
         self._arriving.close()
 
-    # ---- what the coordinator says: see mrcore.distributed.driver.driver_link.LinkOwner ---------------------
+    # ---- incoming messages: see mrcore.distributed.driver.driver_link.LinkOwner ---------------------
 
     def link_failed(self, error: MrcoreError) -> None:
-        """Tells the executor, which decides how long it waits."""
+        """Reports a connection error to the executor, which decides how long to wait. A rejection fails the job."""
         self._opened.put(error)
         self._note_wait("", str(error))
         if is_rejection(error):
             self.stuck(error)
 
     def stuck(self, error: MrcoreError) -> None:
-        """Fails all steps."""
+        """Fails all steps with the given error."""
         for step in self._steps.values():
             step.tasks.error = step.tasks.error or error
             step.tasks.inbox.put(("failed", error))
 
     def take(self, message: wire.ToDriver) -> None:
-        """Takes a message. If that fails, this job has failed, and others in the program go on."""
+        """Handles a message from the coordinator. An error fails only this job, not the others in the process."""
         try:
             self._take(message)
-        except ProtocolError:  # the connection is of no more use
+        except ProtocolError:  # the connection is unusable
             raise
-        except Exception as error:  # workers may give anything for a result
+        except Exception as error:  # a worker's result may be arbitrary bytes
             self.stuck(MrcoreError(f"invalid message from the cluster: {told(error)}: see the workers' logs"))
 
     def _take(self, message: wire.ToDriver) -> None:
@@ -254,17 +257,18 @@ class DriverJob:
             case wire.JobOpened():
                 self._opened.put(message)
                 self._note_wait("", "")
+                # This may be a reconnection, so repeat everything that is outstanding.
                 self._outdated = dict.fromkeys(self._steps)
                 self._send_unwritten()
                 for step in self._steps.values():
                     self._link.submit(step.tasks.name, step.submission)
                 for output in self._wanted:
                     self._link.say(wire.WantOutput(output))
-                for one in self._lost:
-                    self._ask_again(*one)
+                for lost_task in self._lost:
+                    self._ask_again(*lost_task)
             case AskPiece():
                 data = b""
-                with contextlib.suppress(KeyError, OSError):  # without it, the coordinator refuses the step
+                with contextlib.suppress(KeyError, OSError):  # an empty piece makes the coordinator refuse the step
                     data = read_piece(self._blobs[message.blob], message.offset, PIECE_BYTES)
                 self._link.say(BlobPiece(message.blob, message.offset, data))
             case wire.StepKnown():
@@ -279,8 +283,8 @@ class DriverJob:
                 if not message.is_speculative and task in self._latest:
                     self._reports.replace(self._latest[task], max(0, message.stamp - 1))
                 self._latest[task] = message.attempt
-                is_twin = message.is_speculative
-                self._reports.begin(message.attempt, message.worker, message.stamp, is_speculative=is_twin)
+                is_speculative = message.is_speculative
+                self._reports.begin(message.attempt, message.worker, message.stamp, is_speculative=is_speculative)
             case wire.WorkerSaid():
                 self._hear(FROM_WORKER.decode(message.message), message.worker, message.stamp)
             case wire.OutputAt():
@@ -292,13 +296,16 @@ class DriverJob:
                 self._take_end(message)
 
     def _writes_result(self, step: str) -> bool:
+        """Returns whether a step's tasks write the job's final part files."""
         specs = self._tasks[step].step.tasks if step in self._tasks else ()
         return bool(specs) and getattr(specs[0].target, "is_result", False)
 
     def _take_end(self, message: wire.StepEnded | wire.Refused | wire.JobWaits) -> None:
+        """Handles the notice that a step has ended, was refused, or is waiting for workers."""
         step = self._steps.get(message.step)
         if isinstance(message, wire.StepEnded) and message.outcome == wire.INTERRUPTED:
-            # Later steps would wait for it forever. It may be that of an earlier run, which has to repeat a task.
+            # Fail the whole job, because later steps would wait for this one forever. The step may be unknown here: it
+            # can belong to an earlier run and have a task to repeat.
             if step is not None:
                 step.tasks.end_job(message.error, message.attempt)
             self.stuck((step and step.tasks.error) or InputUnavailableError(message.error.partition("\n")[0]))
@@ -312,14 +319,15 @@ class DriverJob:
             step.tasks.end_job(message.error or f"it was {message.outcome}", message.attempt)
             step.tasks.inbox.put(("failed", step.tasks.error))
 
-    def _note_wait(self, what: str, reason: str) -> None:
-        """Tells the user why the job waits, once for each reason."""
-        if reason and reason != self._waits.get(what):
+    def _note_wait(self, step: str, reason: str) -> None:
+        """Reports why a step is waiting, and logs each new reason once. The step "" stands for the connection."""
+        if reason and reason != self._waits.get(step):
             self._watcher.say(Noted("log", f"the job waits: {reason}"))
-        self._waits[what] = reason
+        self._waits[step] = reason
         self._watcher.say(Noted("waits", next(filter(None, self._waits.values()), "")))
 
     def _hear(self, message: object, worker: str, stamp: int) -> None:
+        """Turns a worker's note, attempt outcome or heartbeat into job events."""
         match message:
             case said.AttemptNoted() if message.text.startswith(OTHER_VERSION):
                 self._warn_of_library(message, worker, stamp)
@@ -332,37 +340,37 @@ class DriverJob:
                 if isinstance(message, said.AttemptFailed) and message.is_local_fault:
                     self._warn_of_fault(message, worker)
             case said.Heartbeat():
-                for one in message.running:
-                    self._reports.count(one.attempt, one.progress_bytes)
+                for running in message.running:
+                    self._reports.count(running.attempt, running.progress_bytes)
 
     def _warn_of_fault(self, failure: said.AttemptFailed, worker: str) -> None:
-        """Says once for each worker, and for a few of them, why the job does without it."""
+        """Logs why the job avoids a faulty worker, once per worker and only for the first few workers."""
         if worker not in self._faulty and len(self._faulty) < FAULTS_TOLD_MAX:
             self._faulty.add(worker)
             host = f" on {self._workers[worker]}" if self._workers.get(worker) else ""
             self._watcher.say(Noted("log", f"avoiding worker {worker}{host}: {failure.text}"))
 
     def _warn_of_library(self, note: said.AttemptNoted, worker: str, stamp: int) -> None:
-        """Warns once for each other version of a library, and names the first worker that has it."""
+        """Warns once for each mismatched library version, naming the first worker that has it."""
         from mrcore.engine.python.libraries import warning
 
         if note.text in self._warned or len(self._warned) == WARNINGS_MAX:
             return
         self._warned.add(note.text)
-        name, ours, theirs, *_ = (*note.text.removeprefix(OTHER_VERSION).split("\0"), "", "")
-        text = warning(name, ours, theirs, f"worker {worker}")
+        name, driver_version, worker_version, *_ = (*note.text.removeprefix(OTHER_VERSION).split("\0"), "", "")
+        text = warning(name, driver_version, worker_version, f"worker {worker}")
         self._watcher.say(Noted("log", text, shown_attempt(note.attempt), stamp))
 
-    # ---- books ------------------------------------------------------------------------------------
+    # ---- ledgers----------------------------------------------------------------------------------
 
     def _learn(self, message: wire.StepKnown) -> None:
-        """Takes over what the journal knows of a step."""
+        """Replaces a step's ledger with the coordinator's snapshot, and delivers the results that it contains."""
         step = self._steps.get(message.step)
         ledger = decode_ledger(message.image)
         if step is None or message.step not in ledger.jobs:
             return
         if ledger.jobs[message.step].outcome:
-            return  # StepEnded says how
+            return  # StepEnded will report the outcome
         self._ledgers[message.step] = ledger
         self._outdated.pop(message.step, None)
         step.tasks.restore(ledger)
@@ -375,11 +383,12 @@ class DriverJob:
         step.tasks.inbox.put(("accepted", _is_complete(ledger.jobs[message.step])))
 
     def _apply(self, record: Record) -> None:
+        """Applies a journal record to its step's ledger, and acts on commits, losses and verification results."""
         name = getattr(record, "job", "")
         ledger = self._ledgers.get(name)
         step = self._steps.get(name)
         if ledger is None or step is None or name in self._outdated:
-            return  # StepKnown has it
+            return  # the coming snapshot includes this record
         ledger.apply(record)
         if isinstance(record, AttemptCommitted):
             self._reports.commit(record)
@@ -392,37 +401,39 @@ class DriverJob:
             hear_checks(record, step.tasks, ledger.jobs[name], self._reports, self._watcher)
 
     def _deliver(self, step: _Step, task: int, *, may_be_here: bool = False) -> None:
-        """Gives the executor the result of a task, with its output if that is to come here.
+        """Delivers a committed task's result to the executor, first fetching its output if the driver needs it.
 
-        An earlier run may have fetched the output. Then the executor looks at the file, because that can take long.
+        With ``may_be_here``, an earlier run may already have fetched the output. The executor's thread then checks the
+        file, because that can be slow.
         """
         tasks = step.tasks
         output = self._committed(tasks.name, task)
-        found = self._ledgers[tasks.name].jobs[tasks.name].stages[0]
+        stage = self._ledgers[tasks.name].jobs[tasks.name].stages[0]
         is_awaited = (tasks.name, task) in self._lost and not (may_be_here or self._cluster.verify_tasks)
-        if is_awaited and self._arriving.find(output, found.sizes[task]):  # its worker has moved it, so cannot serve it
+        # The worker has moved the output into the driver's directory, so it can no longer serve it.
+        if is_awaited and self._arriving.find(output, stage.sizes[task]):
             self.arrived(output)
-        for then in self._lost.pop((tasks.name, task), ()):
+        for callback in self._lost.pop((tasks.name, task), ()):
             if tasks.has_file(output):
-                self.want(tasks.name, task, then)
-            else:  # a resumed job has the receipt of this task, and so has made it idle
-                then()
+                self.want(tasks.name, task, callback)
+            else:  # a resumed job has this task's upload receipt, so the task ran as a no-op
+                callback()
         if step.stays or not tasks.has_file(output):
             tasks.tell(0, task)
-        elif tasks.is_told(0, task):  # the executor has had the file, and may have removed it
+        elif tasks.is_told(0, task):  # the executor already received the file, and may have removed it
             self._link.say(wire.OutputPublished(output))
         elif output in self._wanted:  # its file belongs to the fetcher until it has arrived
             self._wanted[output].append(functools.partial(tasks.tell, 0, task))
         elif may_be_here:
-            tasks.inbox.put(("known", (output, found.sizes[task], found.checks[task])))
-        elif not self._cluster.verify_tasks and self._arriving.find(output, found.sizes[task]):
+            tasks.inbox.put(("known", (output, stage.sizes[task], stage.checks[task])))
+        elif not self._cluster.verify_tasks and self._arriving.find(output, stage.sizes[task]):
             self._link.say(wire.OutputPublished(output))
             tasks.tell(0, task)
         else:
             self.want(tasks.name, task, functools.partial(tasks.tell, 0, task))
 
     def settle(self, output: AttemptId, *, is_here: bool) -> None:
-        """Goes on with an output of which the executor knows now whether its file is here."""
+        """Continues delivering an output, after the executor has checked whether an earlier run fetched it."""
         tasks = self._tasks.get(output.job)
         if tasks is None:
             return
@@ -435,20 +446,20 @@ class DriverJob:
     # ---- outputs: see mrcore.distributed.driver.arriving_outputs.OutputTaker -------------------------------
 
     def arrived(self, output: AttemptId) -> None:
-        """Goes on with an output that is here."""
+        """Reports a fetched output to the coordinator, and runs the callbacks that wait for it."""
         self._link.say(wire.OutputPublished(output))
-        for then in (*self._wanted.pop(output, ()), *self._lost.pop((output.job, output.task), ())):
-            then()
+        for callback in (*self._wanted.pop(output, ()), *self._lost.pop((output.job, output.task), ())):
+            callback()
 
     def missed(self, output: AttemptId, reason: LossReason) -> bool:
-        """Has an output made again, by an attempt of another name. Returns whether somebody waits for that."""
+        """Reports a lost output, so that a new attempt recomputes it. Returns whether the driver still needs it."""
         if (waiting := self._wanted.pop(output, None)) is not None:
             self._lost.setdefault((output.job, output.task), []).extend(waiting)
         self._link.say(wire.OutputMissed(output, reason))
         return (output.job, output.task) in self._lost
 
     def _ask_again(self, step: str, task: int) -> None:
-        self._link.say(wire.OutputMissed(AttemptId(step, 0, task, 0), LossReason.MISSING))  # 0: whichever it was
+        self._link.say(wire.OutputMissed(AttemptId(step, 0, task, 0), LossReason.MISSING))  # 0 stands for any attempt
 
 
 def _is_complete(job: JobLedger) -> bool:

@@ -69,7 +69,7 @@ class DriverLink(ReconnectingConnection):
         self.say(SubmitStep(step, encode_submission(submission)))
 
     def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
-        """Calls ``told`` with the proof of a finished step's outputs: None, as only PBFT coordinators sign them."""
+        """Passes the proof of a finished step's outputs to the callback: None, as only PBFT coordinators sign."""
         told(None)
 
     def pass_on(self, message: ToDriver) -> None:
@@ -85,7 +85,7 @@ class DriverLink(ReconnectingConnection):
         if not isinstance(message, LedBy):
             self.pass_on(message)
             return
-        self._frames.take_rest()  # discards what follows the redirect
+        self._frames.take_rest()  # discard any bytes after the redirect
         self._disconnect()
         if message.address:
             self._redialler.turn_to(message.address)
@@ -111,15 +111,18 @@ def link_to_leader(
     """Returns a factory of links to a single coordinator, or to the leader of a Raft group.
 
     Args:
-        addresses: of the coordinators, tried in order.
-        tokens: has a driver token.
+        addresses: the coordinators' addresses, which are tried in order.
+        tokens: supplies a driver token.
         pin: the certificate that the coordinator must present; None accepts any, and relies on the token handshake.
     """
 
     def make(loop: EventLoop, opening: OpenJob, owner: LinkOwner) -> DriverLink:
-        me = Role.DRIVER, "driver"
+        identity = Role.DRIVER, "driver"
         return DriverLink(
-            loop, opening, owner, lambda connected, fail: Redialler(loop, addresses, me, tokens, connected, fail, pin)
+            loop,
+            opening,
+            owner,
+            lambda connected, fail: Redialler(loop, addresses, identity, tokens, connected, fail, pin),
         )
 
     return make

@@ -1,8 +1,8 @@
-"""The executor ``cluster``: workers on other machines run the tasks, and one coordinator has the jobs of all drivers.
+"""The ``cluster`` executor: workers on other machines run the tasks, and one coordinator serves all drivers.
 
-A step of tasks and of others that merge what they write becomes two steps of the cluster: the second one reads the
-first. Outputs stay with the workers that made them, unless the driver wants them. The driver's own files travel as
-blobs, and input files by their path, which all machines must see, or as blobs if they are small.
+A step with a merge becomes two steps on the cluster, called its *halves*: the map tasks, and the reduce tasks that read
+their outputs. Outputs stay on the workers that produced them unless the driver needs them. The driver's own files are
+sent as blobs. Input files are passed by a path that all machines must see, or sent as blobs if they are small.
 """
 
 from __future__ import annotations
@@ -53,17 +53,17 @@ class ClusterExecutor:
     """Submits the steps of a job to a coordinator; implements :class:`mrcore.executors.base.Executor`.
 
     Args:
-        cluster: where the coordinator is.
+        cluster: the settings for connecting to the coordinator.
         place: where the job's files are on this machine.
-        retries: what to do about failures.
+        retries: the policy for retrying failed tasks.
         record: the job's record in the history.
-        memory_bytes, cpu: what an attempt takes.
-        detaches: leave the job when the cluster has a step that is not done; a later run goes on with it.
-        opener: is told why the job waits for the coordinator.
+        memory_bytes, cpu: the resources that each attempt needs.
+        detaches: leave the job as soon as the cluster has accepted an unfinished step. A later run resumes it.
+        opener: receives notes while the job is being opened, such as why it waits for the coordinator.
 
     Attributes:
-        slots: how many tasks of this job the cluster could run at a time when the job was opened.
-        proofs: what coordinators have signed of steps whose outputs came here.
+        slots: the number of slots available to this job when it was opened.
+        proofs: the coordinators' signed proofs for the steps whose outputs the driver fetched.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class ClusterExecutor:
         self._watcher = WatcherRelay()
         self._loop = worker_pool().loop
         self._runs = JobRuns(place)
-        if cluster.verify_tasks:  # with less memory, a task writes other files
+        if cluster.verify_tasks:  # the output bytes depend on the memory budget, so fix it
             memory_bytes = memory_bytes or CHECKED_BYTES
         self._packer = TaskPacker(
             self._runs.job,
@@ -105,9 +105,9 @@ class ClusterExecutor:
         self._opened: queue.SimpleQueue[JobOpened | MrcoreError] = queue.SimpleQueue()
         self._steps = 0
         self._next_poll = 0.0
-        self._left: dict[str, int] = {}  # by step, how many of its outputs were not removed
-        self._reads: dict[str, list[str]] = {}  # by step whose outputs stay with workers, the steps that it reads
-        self._removed: dict[str, None] = {}  # steps that such a step would need to make an output again
+        self._left: dict[str, int] = {}  # the number of each step's outputs that are not removed yet
+        self._reads: dict[str, list[str]] = {}  # the input steps of each step whose outputs stay on workers
+        self._removed: dict[str, None] = {}  # removed steps that are kept to recompute their readers' outputs
         self._job: DriverJob
 
     def __enter__(self) -> ClusterExecutor:
@@ -121,17 +121,17 @@ class ClusterExecutor:
             sync=self._place.durable,
         )
         try:
-            found = wait_until_open(self._opened, self._opener)
+            opened = wait_until_open(self._opened, self._opener)
             if self._cluster.verify_tasks:
-                workers = await_workers(self._cluster, found.workers)
+                workers = await_workers(self._cluster, opened.workers)
                 self._opener.say(Noted("log", told_cost(self._cluster.verify_tasks, workers)))
         except MrcoreError:
             self._leave(Keeping.WAITING, rests=True)
             raise
-        self.slots = found.slots
-        self.workers = max(1, found.slots)
-        self._runs.learn(found)
-        self._opener.say(Noted("safe", found.safe))
+        self.slots = opened.slots
+        self.workers = max(1, opened.slots)
+        self._runs.learn(opened)
+        self._opener.say(Noted("safe", opened.safe))
         return self
 
     def __exit__(self, *error: object) -> None:
@@ -142,7 +142,7 @@ class ClusterExecutor:
             self._loop.call(self._job.close)
         elif is_outage or is_disk_full:  # either may last for hours
             self._leave(Keeping.DETACHED, rests=True)
-        elif kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run goes on with it
+        elif kind is None or isinstance(error[1], Exception) or not self._place.durable:  # no later run will resume it
             self._leave(Keeping.ENDED, rests=False)
         elif kind is JobDetached:
             self._leave(Keeping.DETACHED, rests=False)
@@ -150,102 +150,107 @@ class ClusterExecutor:
             self._leave(Keeping.WAITING, rests=True)
 
     def _leave(self, keeping: Keeping, *, rests: bool) -> None:
+        """Leaves the job, waits briefly for its attempts to stop, and disconnects. ``rests`` pauses its steps."""
         self._loop.call(lambda: self._job.leave(keeping, rests=rests))
         self._job.left.wait(LEAVE_S)
         self._loop.call(self._job.close)
-        if rests or keeping is Keeping.ENDED:  # else workers still look for the mark of the folder
+        if rests or keeping is Keeping.ENDED:  # otherwise running tasks still need the directory's marker file
             self._packer.clear()
 
     # ---- steps ----------------------------------------------------------------------------------
 
     def is_done(self, number: int) -> bool:
-        """See :meth:`mrcore.executors.base.Executor.is_done`."""
+        """Returns whether an earlier run finished the step with this number, and its outputs are still available."""
         return self._runs.is_there(number)
 
     @property
     def network_bytes(self) -> dict[str, int]:
-        """See :attr:`mrcore.distributed.driver.driver_job.DriverJob.network_bytes`."""
+        """The output bytes transferred between workers, and to the driver."""
         return self._job.network_bytes
 
     @property
     def allows_driver_tasks(self) -> bool:
-        """Whether a part of the result may be made by the driver. Verified ones have to come from workers."""
+        """Whether the driver may compute part of the result itself. Verified results must come from workers."""
         return not (self._cluster.verify_tasks or self._cluster.proves)
 
     def grow(self, workers: int) -> None:
-        """Does nothing: the workers are those of the cluster."""
+        """Does nothing, because the cluster's size is not under the job's control."""
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
-        """See :meth:`mrcore.executors.base.Executor.run`."""
+        """Runs a step, or replays its saved results, and yields each result with its half (0: map, 1: merge)."""
         self._watcher.to = watcher
         number = self._steps if step.number is None else step.number
         self._steps = self._steps + 1
-        found = None if step.is_read else self._runs.results(number)
-        if found is not None:
-            yield from found
+        results = None if step.is_read else self._runs.results(number)
+        if results is not None:
+            yield from results
             return
-        found = []
+        results = []
         count = len(step.tasks) + (step.merge.tasks if step.merge else 0)
         for half, result in self._run_halves(number, step, watcher):
-            found.append((half, result))
-            if len(found) == count:  # before the cluster forgets the first half, and its counters
-                self._runs.keep(number, found, stays=step.stays)
+            results.append((half, result))
+            if len(results) == count:  # save them before the cluster drops the first half and its counters
+                self._runs.keep(number, results, stays=step.stays)
             yield half, result
-        if not found or len(found) != count:
-            self._runs.keep(number, found, stays=step.stays)
+        if not results or len(results) != count:
+            self._runs.keep(number, results, stays=step.stays)
 
     def _run_halves(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        """Runs a step's map tasks and then its merge, reusing a merge that an earlier run has completed."""
         merge = step.merge
         name = self._runs.name(number, 0)
         if merge is None:
             yield from self._results(self._begin(name, step, watcher), 0, watcher)
             return
-        if (behind := self._runs.complete_half(number)) is not None:
-            before = None
-            if self._runs.is_complete(name):  # nobody needs its outputs any more, but its counters are the job's
-                before = self._take_over(name, step.name, len(step.tasks), watcher, stays=True)
+        if (finished_merge := self._runs.complete_half(number)) is not None:
+            earlier_maps = None
+            if self._runs.is_complete(name):  # its outputs are not needed, but the job needs its counters
+                earlier_maps = self._take_over(name, step.name, len(step.tasks), watcher, stays=True)
             else:
                 yield from [(half, result) for half, result in self._runs.results(number) or () if half == 0]
             outputs = []
-            for half, result in self._results(before, 0, watcher):
+            for half, result in self._results(earlier_maps, 0, watcher):
                 outputs.append(result.output)
                 yield half, result
-            last = self._take_over(behind, merge.name, merge.tasks, watcher, stays=step.stays)
-            yield from self._results(last, 1, watcher)
+            earlier_merges = self._take_over(finished_merge, merge.name, merge.tasks, watcher, stays=step.stays)
+            yield from self._results(earlier_merges, 1, watcher)
             self.remove(outputs)
             return
-        # Reduce tasks check every block of a run file, and one that a power failure has damaged is computed again.
+        # Run files need no sync: reduce tasks verify every block, and a file corrupted by a power failure is
+        # recomputed.
         unsynced = [replace(spec, sync=False) for spec in step.tasks]
-        first = self._begin(name, step._replace(tasks=unsynced, merge=None, stays=True), watcher)
+        map_tasks = self._begin(name, step._replace(tasks=unsynced, merge=None, stays=True), watcher)
         begin = functools.partial(self._begin_merge, watcher=watcher, stays=step.stays)
-        then = SecondHalf(merge, number, self._runs, first.name if first else "", begin, self._give_up)
-        found: list[TaskResult] = []
-        for _, result in self._results(first, 0, watcher, then.tasks):
-            found.append(result)
+        second_half = SecondHalf(merge, number, self._runs, map_tasks.name if map_tasks else "", begin, self._give_up)
+        map_results: list[TaskResult] = []
+        for _, result in self._results(map_tasks, 0, watcher, second_half.tasks):
+            map_results.append(result)
             yield 0, result
-            then.guess(found)
+            second_half.guess(map_results)
         order = {spec.task: number for number, spec in enumerate(step.tasks)}
-        yield from self._results(then.settle(sorted(found, key=lambda result: order[result.task])), 1, watcher)
-        self.remove([result.output for result in found])
+        yield from self._results(
+            second_half.settle(sorted(map_results, key=lambda result: order[result.task])), 1, watcher
+        )
+        self.remove([result.output for result in map_results])
 
     def _give_up(self, tasks: StepTasks) -> None:
-        """Ends half a step that was begun with wrong specs, and removes what has come of it."""
+        """Ends a merge that was started with wrongly guessed specs, and deletes its fetched outputs."""
         del self._left[tasks.name]
         self._end(tasks.name)
         with contextlib.suppress(queue.Empty):
             while True:
-                kind, what = tasks.inbox.get_nowait()
-                if kind == "result" and os.path.lexists(what[1].output):
-                    os.unlink(what[1].output)
+                kind, payload = tasks.inbox.get_nowait()
+                if kind == "result" and os.path.lexists(payload[1].output):
+                    os.unlink(payload[1].output)
 
     def _begin_merge(
         self, name: str, merge: Merge, specs: Sequence[TaskSpec], first: str, *, watcher: Watcher, stays: bool
     ) -> StepTasks | None:
-        """Submits the second half of a step, which reads what ``first`` writes, unless that is empty."""
+        """Submits the merge tasks of a step. ``first`` names the map step that they read, or is empty for none."""
         return self._begin(name, Step(merge.name, specs, stays=stays), watcher, (first, 0) if first else None)
 
     def _begin(self, name: str, step: Step, watcher: Watcher, runs: tuple[str, int] | None = None) -> StepTasks | None:
-        """Submits a step; returns what its results come to, or None if it has no tasks."""
+        """Packs and submits a step. Returns the object that receives its results, or None if it has no tasks."""
         _tell_begin(watcher, step.name, name, len(step.tasks))
         if not step.tasks:
             return None
@@ -253,13 +258,13 @@ class ClusterExecutor:
         is_checked = self._cluster.verify_tasks > 0 or self._cluster.proves
         if self._cluster.verify_tasks:
             check_targets(step.tasks)
-        stays = step.stays or is_checked  # unverified outputs must not reach the driver's folder
+        stays = step.stays or is_checked  # unverified outputs must not reach the driver's directory
         stage, payload, files = self._packer.pack(step.tasks, runs, run_count, stays=stays)
         self._loop.call(lambda: self._job.offer(files, self._packer.unwritten))
         return self._submit(name, step, Submission((stage,), self._options(stays=step.stays), payload), watcher)
 
     def _take_over(self, name: str, label: str, tasks: int, watcher: Watcher, *, stays: bool) -> StepTasks | None:
-        """Asks for a step that the cluster has done for an earlier run. It needs no specs for that."""
+        """Resubmits a step that the cluster finished for an earlier run, to get its results. No specs are needed."""
         _tell_begin(watcher, label, name, tasks)
         if not tasks:
             return None
@@ -275,12 +280,15 @@ class ClusterExecutor:
         return tasks
 
     def _results(
-        self, tasks: StepTasks | None, half: int, watcher: Watcher, then: StepTasks | None = None
+        self, tasks: StepTasks | None, half: int, watcher: Watcher, merge_tasks: StepTasks | None = None
     ) -> Iterator[tuple[int, TaskResult]]:
-        """Yields the results of half a step. ``then`` is the other half if the cluster is to know it, too."""
+        """Yields the results of a step's map or merge tasks as they arrive.
+
+        The last argument is a merge that was started early. The cluster must accept it too before the driver detaches.
+        """
         for _ in range(0 if tasks is None else self._left[tasks.name]):
             assert tasks is not None
-            result = self._receive(tasks, watcher, then)[1]
+            result = self._receive(tasks, watcher, merge_tasks)[1]
             if not tasks.step.stays:
                 self._packer.here.add(os.path.basename(result.output).decode())
             yield half, result
@@ -288,36 +296,40 @@ class ClusterExecutor:
             self._prove(tasks.name)
 
     def _prove(self, step: str) -> None:
-        """Gets signatures for a step whose outputs are here: it may be the last one of the job."""
+        """Collects the signed proof for a step whose outputs were fetched, because it may be the job's last step."""
         proofs: queue.SimpleQueue[object] = queue.SimpleQueue()
         self._loop.call(lambda: self._job.prove(step, proofs.put))
         if (proof := proofs.get(timeout=PROOF_S)) is not None:
             self.proofs.append(proof)
 
-    def _receive(self, tasks: StepTasks, watcher: Watcher, then: StepTasks | None = None) -> tuple[int, TaskResult]:
+    def _receive(
+        self, tasks: StepTasks, watcher: Watcher, merge_tasks: StepTasks | None = None
+    ) -> tuple[int, TaskResult]:
         """Waits for the next result of a step. Raises the step's error, or JobDetached."""
         while True:
             self._check(watcher)
             try:
-                kind, what = tasks.inbox.get(timeout=_POLL_S)
+                kind, payload = tasks.inbox.get(timeout=_POLL_S)
             except queue.Empty:
                 continue
             if kind == "failed":
-                raise what
+                raise payload
             if kind == "result":
-                return what  # type: ignore[no-any-return]
+                return payload  # type: ignore[no-any-return]
+            # The payload of "accepted" is whether the step is already complete.
             if kind == "accepted":
-                if self._detaches and not what:
-                    if then is not None:
-                        self._receive(then, watcher)
+                if self._detaches and not payload:
+                    if merge_tasks is not None:
+                        self._receive(merge_tasks, watcher)
                     raise JobDetached(self._runs.job)
                 continue
-            output, size, check = what
+            # An earlier run may have fetched this output. Check the file here, off the event loop.
+            output, size, check = payload
             is_here = find_earlier(self._place, output, size, check)
             self._loop.call(functools.partial(self._job.settle, output, is_here=is_here))
 
     def _check(self, watcher: Watcher) -> None:
-        """Raises an error if the job cannot or shall not go on. It may be called for each result."""
+        """Raises an error if the job was cancelled or cannot continue. Cheap enough to call for each result."""
         watcher.check()
         if time.monotonic() < self._next_poll:
             return
@@ -329,7 +341,7 @@ class ClusterExecutor:
             raise MrcoreError(STOPPED)
 
     def _options(self, *, stays: bool) -> JobOptions:
-        """Returns how the cluster treats a step. If its outputs do not stay there, they need no copies."""
+        """Returns the scheduler options for a step. Outputs that do not stay on the workers are not replicated."""
         return replace(
             job_options(self._retries),
             build=own_build(),
@@ -341,17 +353,17 @@ class ClusterExecutor:
     # ---- outputs ------------------------------------------------------------------------------------
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.fetch`."""
-        wanted = [path for path in outputs if not os.path.lexists(path)]
+        """Fetches the given outputs into the driver's directory, unless they are there, and waits for them."""
+        missing = [path for path in outputs if not os.path.lexists(path)]
         arrived: queue.SimpleQueue[None] = queue.SimpleQueue()
 
         def ask() -> None:
-            for path in wanted:
+            for path in missing:
                 attempt = parse_attempt(os.path.basename(path).decode() + ".0")
                 self._job.want(attempt.job, attempt.task, lambda: arrived.put(None))
 
         self._loop.call(ask)
-        for path in wanted:
+        for path in missing:
             self._await(arrived, os.path.basename(path).decode().partition(".")[0])
             self._packer.here.add(os.path.basename(path).decode())
 
@@ -365,7 +377,7 @@ class ClusterExecutor:
                 return arrived.get(timeout=_POLL_S)
 
     def remove(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.remove`. Workers forget a step when all its outputs are removed."""
+        """Removes outputs that are no longer needed. Workers drop a step once all its outputs are removed."""
         for path in outputs:
             if os.path.lexists(path):
                 os.unlink(path)
@@ -377,7 +389,10 @@ class ClusterExecutor:
                     self._end(step)
 
     def _end(self, step: str) -> None:
-        """Ends a step without outputs, unless one that reads it has some: if they are lost, it must make them again."""
+        """Releases a step whose outputs were all removed, and then any input steps that were kept only for it.
+
+        The release is deferred while a step that reads this one still has outputs, which may have to be recomputed.
+        """
         if any(step in read for read in self._reads.values()):
             self._removed[step] = None
             return
@@ -388,7 +403,7 @@ class ClusterExecutor:
                 self._end(read)
 
     def _release(self, step: str) -> None:
-        """Has the workers remove the outputs of a step."""
+        """Makes the workers delete the outputs of a step."""
         self._loop.call(lambda: self._job.end(step))
 
 

@@ -1,6 +1,6 @@
-"""Finds input files on the disks of workers, for ``HOST:PATH`` and ``cluster:NAME``, before a job is planned.
+"""Resolves ``HOST:PATH`` and ``cluster:NAME`` inputs to files on workers' disks, before a job is planned.
 
-A connection to the coordinator is made for each such path, because there is no job yet that could have one.
+Each such path opens its own connection to the coordinator, because there is no job with a connection yet.
 """
 
 from __future__ import annotations
@@ -25,23 +25,25 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.driver_job import Cluster
 
 FIND_S = 60.0
-"""How long the answer may take. A worker lists 100,000 files in about a second."""
+"""The timeout for a file listing. A worker lists 100,000 files in about a second."""
 
 
 def look_through(place: ClusterPlace) -> None:
-    """Has this process find input files on the workers of a cluster from now on."""
+    """Makes this process resolve remote input paths through the given cluster from now on."""
 
     def find(host: str, path: bytes, is_raw: bool) -> list[FoundFile]:
         if host == CLUSTER and not path.startswith(b"/"):
             return find_parts(cluster_at(place), path, is_raw=is_raw)
-        found = _ask(cluster_at(place), FindInputs(1, host, path, is_raw))
+        listing = _ask(cluster_at(place), FindInputs(1, host, path, is_raw))
         return [
             FoundFile(
-                RemoteFile(host, one.path, found.addresses, found.name, found.key, number, one.state[2], one.state[3]),
-                one.state[1],
-                one.packing,
+                RemoteFile(
+                    host, file.path, listing.addresses, listing.name, listing.key, number, file.state[2], file.state[3]
+                ),
+                file.state[1],
+                file.packing,
             )
-            for number, one in enumerate(found.files)
+            for number, file in enumerate(listing.files)
         ]
 
     remote_files.set_finder(find)
@@ -49,16 +51,17 @@ def look_through(place: ClusterPlace) -> None:
 
 
 def look_where_told() -> None:
-    """Does the same for the cluster that the environment names, if nobody has named another one."""
+    """Resolves remote input paths through ``$MRCORE_COORDINATOR``, unless a cluster was already chosen."""
     coordinator = os.environ.get("MRCORE_COORDINATOR", "")
     if coordinator and not remote_files.has_finder():
         look_through(ClusterPlace(coordinator))
 
 
 def _ask(cluster: Cluster, question: FindInputs) -> InputList:
-    what = shown(b"%s:%s" % (question.host.encode(), question.path))
-    silence = InputError(f"cannot read: {what}: no answer: check that a worker is running there")
-    found = ask(cluster, question, InputsFound, FIND_S, silence)
-    if found.error:
-        raise InputError(f"{what}: {found.error}")
-    return msgspec.msgpack.decode(found.list, type=InputList)
+    """Returns the files at a path on a worker's host. Raises InputError if they cannot be listed."""
+    location = shown(b"%s:%s" % (question.host.encode(), question.path))
+    timeout_error = InputError(f"cannot read: {location}: no answer: check that a worker is running there")
+    reply = ask(cluster, question, InputsFound, FIND_S, timeout_error)
+    if reply.error:
+        raise InputError(f"{location}: {reply.error}")
+    return msgspec.msgpack.decode(reply.list, type=InputList)

@@ -1,14 +1,14 @@
-"""What the runs of a resumable job have in common: its name on the cluster, and the results of steps that are done.
+"""The state that the runs of a resumable job share: its name on the cluster, and the results of finished steps.
 
-They are files in the job's folder::
+It is stored in the job's directory::
 
-    cluster        the job's name, and how many runs there were before this one
+    cluster        the job's name, and the number of earlier runs
     cluster-N      the results of step N
-    cluster-N-m    the name of its second half, of which several may have been begun
+    cluster-N-m    the name of the valid merge of step N, since several may have been started
 
-The coordinator and the workers have the rest: the tasks of a step that was not done, and the outputs that later steps
-read. They keep it for a while when a driver is gone. What they no longer have is made again, under new names, because a
-name of the cluster never stands for two things.
+The coordinator and the workers hold the rest: the tasks of unfinished steps, and the outputs that later steps read.
+They keep these for a while after the driver is gone. Anything that they have dropped is recomputed under a new name,
+because names on the cluster are never reused.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ class _Name(msgspec.Struct, frozen=True, array_like=True):
 
 class _Done(msgspec.Struct, frozen=True, array_like=True):
     results: Sequence[tuple[int, TaskResult]]
-    stays: bool  # whether workers have the outputs; if not, the job's folder had them
+    stays: bool  # whether the outputs are on the workers rather than in the job's directory
 
 
 class JobRuns:
-    """See the module.
+    """Names a job's steps, and saves and loads their results across runs.
 
     Args:
-        place: the job's folder, whether it outlives this process, and which steps of earlier runs still count.
+        place: the job's directory, whether it outlives this process, and which steps of earlier runs are still valid.
 
     Attributes:
         job: the job's name on the cluster.
@@ -58,57 +58,60 @@ class JobRuns:
 
     def __init__(self, place: JobFiles) -> None:
         self._place = place
-        known = (self._read("cluster", _Name) if place.durable else None) or _new_name()
-        self.job = known.job
-        self._runs = known.runs + 1
+        saved = (self._read("cluster", _Name) if place.durable else None) or _new_name()
+        self.job = saved.job
+        self._runs = saved.runs + 1
         if place.durable:
             self._write("cluster", _Name(self.job, self._runs))
         self._alive: Collection[str] = ()
         self._complete: Collection[str] = ()
 
     def learn(self, opened: JobOpened) -> None:
-        """Takes note of what the cluster has of earlier runs."""
+        """Records which steps of earlier runs the cluster still has, and which of them are complete."""
         self._alive = opened.steps
         self._complete = opened.complete
 
     def name(self, number: int, half: int) -> str:
-        """Returns the name of half a step: that of an earlier run if the cluster still has something of it."""
+        """Returns the cluster name for half of a step, reusing an earlier run's name if that can be resumed.
+
+        ``half`` is 0 for the map tasks, 1 for the merge, and 2 for a merge restarted after a wrong guess.
+        """
         names = [f"{self.job}-{step_name(number, run)}{'m' * half}" for run in range(self._runs, -1, -1)]
         return next((name for name in names if name in self._alive and self._goes_on(number)), names[0])
 
     def _goes_on(self, number: int) -> bool:
-        """Whether to go on with what an earlier run has begun of a step.
+        """Returns whether an earlier run's work on a step can be resumed.
 
-        If the step was done, and its outputs are gone, the cluster may have forgotten what it had read.
+        It cannot if the step finished and its outputs are gone, because the cluster may have dropped its inputs.
         """
         return self._counts(number) and (self._done(number) is None or self.is_there(number))
 
     def choose(self, number: int, name: str) -> None:
-        """Notes which second half of a step has the right specs."""
+        """Records which of a step's submitted merges has the correct specs."""
         if self._place.durable:
             self._write(f"cluster-{number}-m", name)
 
     def complete_half(self, number: int) -> str | None:
-        """Returns the second half of a step if the cluster has all outputs of it from an earlier run, else None."""
-        chosen = self._read(f"cluster-{number}-m", str) if self._complete and self._goes_on(number) else None
-        return chosen if chosen in self._complete else None
+        """Returns the name of a step's merge if the cluster has all its outputs from an earlier run, else None."""
+        merge_name = self._read(f"cluster-{number}-m", str) if self._complete and self._goes_on(number) else None
+        return merge_name if merge_name in self._complete else None
 
     def is_complete(self, name: str) -> bool:
-        """Whether the cluster has all outputs of half a step from an earlier run."""
+        """Returns whether the cluster has all outputs of the named step from an earlier run."""
         return name in self._complete
 
     def is_there(self, number: int) -> bool:
-        """Whether an earlier run has done a step, and its outputs can still be had."""
-        done = self._done(number)
-        if done is None or not done.results:
-            return done is not None
-        last = max(half for half, _ in done.results)
-        outputs = [one for half, one in done.results if half == last]
+        """Returns whether an earlier run finished a step, and its outputs are still available."""
+        saved = self._done(number)
+        if saved is None or not saved.results:
+            return saved is not None
+        last_half = max(half for half, _ in saved.results)
+        outputs = [result for half, result in saved.results if half == last_half]
         step = os.path.basename(outputs[0].output).decode().partition(".")[0]
-        return step in self._complete and (done.stays or all(map(self._is_here, outputs)))
+        return step in self._complete and (saved.stays or all(map(self._is_here, outputs)))
 
     def _is_here(self, result: TaskResult) -> bool:
-        """Whether the job's folder has the output of a task, or an interrupted commit has moved it."""
+        """Returns whether a task's output is in the job's directory, or was moved by an interrupted commit."""
         path = self._path_here(result.output)
         if not result.check or os.path.lexists(path):
             return True
@@ -116,36 +119,40 @@ class JobRuns:
         return self._place.adopt(output.job, output.task) is not None
 
     def results(self, number: int) -> list[tuple[int, TaskResult]] | None:
-        """Returns the results of a step that an earlier run has done; None: none has."""
-        done = self._done(number)
-        if done is None:
+        """Returns the saved results of a step, or None if no earlier run finished it."""
+        saved = self._done(number)
+        if saved is None:
             return None
-        return [(half, msgspec.structs.replace(one, output=self._path_here(one.output))) for half, one in done.results]
+        return [
+            (half, msgspec.structs.replace(result, output=self._path_here(result.output)))
+            for half, result in saved.results
+        ]
 
     def _done(self, number: int) -> _Done | None:
         return self._read(f"cluster-{number}", _Done) if self._place.durable and self._counts(number) else None
 
     def _path_here(self, output: bytes) -> bytes:
-        """Returns the path of an output now: the job's folder may have moved."""
+        """Returns the current path of an output, because the job's directory may have moved since it was saved."""
         return output and os.path.join(self._place.folder, os.path.basename(output))
 
     def keep(self, number: int, results: Sequence[tuple[int, TaskResult]], *, stays: bool) -> None:
-        """Keeps the results of a step that is done.
+        """Saves the results of a finished step, if the job is resumable.
 
         Args:
-            stays: workers have its outputs; if not, they are in the job's folder.
+            stays: whether the outputs are on the workers rather than in the job's directory.
         """
         if self._place.durable:
             self._write(f"cluster-{number}", _Done(results, stays))
 
     def _counts(self, number: int) -> bool:
+        """Returns whether earlier runs' work on a step is still valid for this run."""
         return self._place.kept is None or number in self._place.kept
 
     def _write(self, name: str, content: object) -> None:
         write_sealed(os.path.join(self._place.folder, name.encode()), msgspec.msgpack.encode(content))
 
     def _read(self, name: str, kind: type[T]) -> T | None:
-        """Returns what a file has; None if there is none, or if it is damaged: then its step runs again."""
+        """Decodes a state file. Returns None if it is missing or corrupt, so that its step runs again."""
         return _read_file(os.path.join(self._place.folder, name.encode()), kind)
 
 
@@ -162,28 +169,28 @@ def _new_name() -> _Name:
 
 
 def next_run(folder: bytes) -> tuple[str, int]:
-    """Returns the job's name and the number of the run that the next :class:`JobRuns` in a folder will have."""
+    """Returns the job name and run number that the next :class:`JobRuns` in a directory will use."""
     path = os.path.join(folder, b"cluster")
-    known = _read_file(path, _Name)
-    if known is None:
-        known = _new_name()
-        write_sealed(path, msgspec.msgpack.encode(known))
-    return known.job, known.runs + 1
+    saved = _read_file(path, _Name)
+    if saved is None:
+        saved = _new_name()
+        write_sealed(path, msgspec.msgpack.encode(saved))
+    return saved.job, saved.runs + 1
 
 
 def name_in(folder: bytes) -> str:
-    """Returns the name on the cluster of the job whose folder this is; empty if it has none."""
+    """Returns the cluster name of the job that owns a directory, or "" if it has none."""
     try:
         data = read_sealed(os.path.join(folder, b"cluster"))
         return "" if data is None else msgspec.msgpack.decode(data, type=_Name).job
-    except (MrcoreError, msgspec.DecodeError):  # who opens the folder says what is wrong with it
+    except (MrcoreError, msgspec.DecodeError):  # the error is reported when the directory is opened
         return ""
 
 
 def shown_attempt(attempt: AttemptId) -> AttemptId:
-    """Returns the name that people see: that of a job on one machine, where both halves of a step are one step.
+    """Returns an attempt id as users see it: as on a single machine, with map and merge as stages of one step.
 
-    A second half that has begun anew numbers its attempts from 1000, so that no two attempts have the same name.
+    A restarted merge numbers its attempts from 1000, so that all attempt names stay unique.
     """
     step = re.sub("x[0-9a-f]{16}$", "", attempt.job.rpartition("-")[2])  # on Dask and Ray, a digest follows
     number = min(attempt.attempt + (1000 if step.endswith("mm") else 0), NUMBER_MAX)

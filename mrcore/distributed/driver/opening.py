@@ -1,4 +1,4 @@
-"""Opens a driver's job at the coordinator, and ends one that a driver has left to the cluster."""
+"""Waits for the coordinator to open a job, and ends jobs that were detached."""
 
 from __future__ import annotations
 
@@ -21,75 +21,75 @@ if TYPE_CHECKING:
     from mrcore.executors.job_events import Watcher
 
 CONNECT_S = 30.0
-"""How long the coordinator may be silent at the start of a job."""
+"""How long a starting job waits for the coordinator to respond."""
 SILENCE_S = 3.0
-"""After this time without any answer, the user is told what the job waits for."""
+"""After this long without a reply, the user is notified that the job is waiting."""
 SETTLE_S = 4.0
 LOOK_S = 0.25
-"""How long workers may take to come that a job needs from the beginning, and the time between two looks."""
+"""How long to wait for the workers that a verified job needs, and the polling interval during that wait."""
 LEAVE_S = 5.0
-"""How long a driver waits at most until the workers have stopped what they ran for it."""
+"""The longest time that a leaving driver waits for the workers to stop its attempts."""
 
 
 def wait_until_open(opened: queue.SimpleQueue[JobOpened | MrcoreError], watcher: Watcher = NOBODY) -> JobOpened:
     """Waits until the coordinator has opened a job, and returns its answer.
 
     Args:
-        opened: gets the answer, or errors of connections.
-        watcher: is told why the job waits, once for each reason.
+        opened: receives the coordinator's reply, or connection errors.
+        watcher: is notified once of each reason for waiting.
 
     Raises:
-        MrcoreError: the coordinator did not answer in time, or trying again is of no use.
+        MrcoreError: the coordinator did not answer in time, or the error is permanent.
     """
-    until = time.monotonic() + CONNECT_S
-    last = MrcoreError("the coordinator does not answer")
-    told = ""
-    while (left := until - time.monotonic()) > 0:
+    deadline = time.monotonic() + CONNECT_S
+    last_error = MrcoreError("the coordinator does not answer")
+    reported = ""
+    while (remaining_s := deadline - time.monotonic()) > 0:
         try:
-            found = opened.get(timeout=min(left, SILENCE_S))
+            reply = opened.get(timeout=min(remaining_s, SILENCE_S))
         except queue.Empty:
-            found = last
-        if isinstance(found, JobOpened):
-            return found
-        last = found
-        if is_rejection(found) or isinstance(found, UsageError):  # it would be the same again
+            reply = last_error
+        if isinstance(reply, JobOpened):
+            return reply
+        last_error = reply
+        if is_rejection(reply) or isinstance(reply, UsageError):  # a retry would fail the same way
             break
-        if str(found) != told:
-            told = str(found)
-            watcher.say(Noted("log", f"waiting for the coordinator: {told}"))
-    raise last
+        if str(reply) != reported:
+            reported = str(reply)
+            watcher.say(Noted("log", f"waiting for the coordinator: {reported}"))
+    raise last_error
 
 
-def await_workers(cluster: Cluster, here: int) -> int:
-    """Returns how many workers could run a job whose results are to be checked.
+def await_workers(cluster: Cluster, worker_count: int) -> int:
+    """Returns the number of workers that can run a job with result verification.
 
-    If there are too few, it waits a little: a cluster that was just started has not heard of all of them yet.
+    If there are too few, waits briefly, because the workers of a new cluster may not all have registered yet.
 
     Args:
-        here: how many there were when the job was opened.
+        worker_count: the number of workers when the job was opened.
     """
-    until = time.monotonic() + SETTLE_S
-    while here <= cluster.verify_tasks and time.monotonic() < until:
+    deadline = time.monotonic() + SETTLE_S
+    while worker_count <= cluster.verify_tasks and time.monotonic() < deadline:
         time.sleep(LOOK_S)
-        here = ask(cluster, AskView(), JobOpened, CONNECT_S).workers
-    return here
+        worker_count = ask(cluster, AskView(), JobOpened, CONNECT_S).workers
+    return worker_count
 
 
 def end_job(cluster: Cluster, name: str) -> bool:
     """Ends a job that no driver waits for, and removes its files from the workers.
 
     Args:
-        name: of the job on the cluster.
+        name: the job's name on the cluster.
 
     Returns:
-        Whether the cluster still had something of it.
+        Whether the cluster still had any of the job's steps.
 
     Raises:
         MrcoreError: the coordinator did not answer in time.
     """
     loop = worker_pool().loop
     opened = queue.SimpleQueue[JobOpened | MrcoreError]()
-    job = DriverJob(name, cluster, b"", loop, NOBODY, opened)  # it fetches nothing, so it needs no folder
+    job = DriverJob(name, cluster, b"", loop, NOBODY, opened)  # it fetches nothing, so it needs no directory
     try:
         answer = wait_until_open(opened)
         loop.soon(lambda: job.leave(Keeping.ENDED, rests=False))

@@ -1,4 +1,4 @@
-"""Asks a coordinator one question, on a connection of its own, for those who have no job there."""
+"""Sends one request to a coordinator on a temporary connection, for callers that have no open job."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
 
 CONNECT_S = 30.0
-"""How long the coordinator may be silent."""
+"""The default timeout for reaching the coordinator."""
 T = TypeVar("T")
 
 
@@ -33,44 +33,44 @@ def ask(
     *,
     connect_s: float | None = None,
 ) -> T:
-    """Returns the answer.
+    """Sends a request to the coordinator, and returns its reply.
 
     Args:
-        kind: of the answer.
-        answer_s: how long the answer may take after the coordinator was reached.
-        silence: the error if there is none then; None: that it does not answer.
-        connect_s: takes the place of ``CONNECT_S``.
+        kind: the message type of the expected reply.
+        answer_s: the timeout for the reply, counted from when the coordinator is reached.
+        silence: the error to raise when that timeout expires, or None for a generic one.
+        connect_s: overrides ``CONNECT_S``.
 
     Raises:
-        MrcoreError: nobody answers.
+        MrcoreError: the coordinator is unreachable, rejects the connection, or does not reply in time.
     """
-    answers: queue.SimpleQueue[wire.ToDriver | MrcoreError] = queue.SimpleQueue()
-    asker = _Asker(worker_pool().loop, cluster, question, answers)
-    last = silence or MrcoreError("the coordinator does not answer: see its log")
-    silence = last
-    give_up = time.monotonic() + (connect_s or CONNECT_S)
+    replies: queue.SimpleQueue[wire.ToDriver | MrcoreError] = queue.SimpleQueue()
+    asker = _Asker(worker_pool().loop, cluster, question, replies)
+    last_error = silence or MrcoreError("the coordinator does not answer: see its log")
+    silence = last_error
+    deadline = time.monotonic() + (connect_s or CONNECT_S)
     try:
-        while (left := give_up - time.monotonic()) > 0:
+        while (remaining_s := deadline - time.monotonic()) > 0:
             try:
-                found = answers.get(timeout=left)
+                reply = replies.get(timeout=remaining_s)
             except queue.Empty:
                 break
-            if isinstance(found, kind):
-                return found
-            if is_rejection(found):
-                raise found
-            if isinstance(found, MrcoreError):
-                last = found
-            elif isinstance(found, wire.JobOpened):
-                last = silence
-                give_up = time.monotonic() + answer_s
-        raise last
+            if isinstance(reply, kind):
+                return reply
+            if is_rejection(reply):
+                raise reply
+            if isinstance(reply, MrcoreError):
+                last_error = reply
+            elif isinstance(reply, wire.JobOpened):
+                last_error = silence
+                deadline = time.monotonic() + answer_s
+        raise last_error
     finally:
         asker.close()
 
 
 class _Asker:
-    """See :class:`mrcore.distributed.driver.driver_link.LinkOwner`."""
+    """A :class:`mrcore.distributed.driver.driver_link.LinkOwner` that sends one request and queues the replies."""
 
     def __init__(
         self,
@@ -91,17 +91,17 @@ class _Asker:
         loop.soon(begin)
 
     def take(self, message: wire.ToDriver) -> None:
-        """Asks as soon as the coordinator listens, and takes what it says."""
+        """Queues a message from the coordinator, and sends the request each time the connection is opened."""
         if isinstance(message, wire.JobOpened):
             self._link.say(self._question)
         self._answers.put(message)
 
     def link_failed(self, error: MrcoreError) -> None:
-        """Keeps the error, for the case that there will be no answer."""
+        """Queues a connection error, which is raised if no reply arrives."""
         self._answers.put(error)
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Ends the temporary job and closes the connection."""
 
         def end() -> None:
             self._link.say(wire.LeaveJob(wire.Keeping.ENDED))

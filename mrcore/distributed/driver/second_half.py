@@ -1,8 +1,8 @@
-"""The second half of a step on a cluster, which begins as soon as somebody can guess its specs.
+"""Starts the merge (the second half) of a cluster step early, as soon as its specs can be guessed.
 
-Its tasks then take slots that no task of the first half wants, and fetch while the first half runs. A guess that was
-wrong is thrown away. The two have different names, and the job's folder says which one is right, so that a later run
-does not take the other one.
+The merge tasks then use slots that no map task needs, and fetch their inputs while the map tasks run. If the guess
+turns out wrong, the merge is discarded and restarted under another name. The job's directory records the valid name, so
+that a later run does not resume the wrong merge.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ if TYPE_CHECKING:
 
 
 class SecondHalf:
-    """See the module.
+    """Submits a step's merge tasks speculatively, and resubmits them if the guessed specs were wrong.
 
     Args:
-        merge: what it is.
-        number: of the step.
-        runs: have its name, and note which of its names is the right one.
-        first: the name of the first half; empty: it has no tasks.
-        begin: submits it under a name.
-        give_up: ends it if the guess was wrong.
+        merge: computes or guesses the specs of the merge tasks.
+        number: the step's number.
+        runs: names the merge, and records which name is valid.
+        first: the cluster name of the map tasks, or empty if there are none.
+        begin: submits the merge under a name.
+        give_up: ends a merge that was guessed wrongly.
 
     Attributes:
-        tasks: what its results come to; None: it has not begun.
+        tasks: receives the merge's results, or None if the merge has not started.
     """
 
     def __init__(
@@ -54,18 +54,18 @@ class SecondHalf:
             self.guess(())
 
     def guess(self, results: Sequence[TaskResult]) -> None:
-        """Begins it if that has not happened, and if some results of the first half are enough for a guess."""
+        """Starts the merge, unless it has started or the map results so far are not enough to guess its specs."""
         if self._guessed is not None:
             return
         merge = self._merge
         self._guessed = (merge.specs if merge.is_known else merge.guess)(results)
         if self._guessed is not None:
             self.tasks = self._begin(self._name, merge, self._guessed, self._first)
-            if merge.is_known:  # a driver that dies now need not come back for the cluster to be right
+            if merge.is_known:  # the specs are certain, so the merge stays valid even if the driver dies now
                 self._runs.choose(self._number, self._name)
 
     def settle(self, results: Sequence[TaskResult]) -> StepTasks | None:
-        """Returns what its results come to, begun with the right specs, from all results of the first half."""
+        """Computes the final specs from all map results, restarts the merge if needed, and returns its tasks."""
         specs = self._merge.specs(results)
         if specs != self._guessed:
             if self.tasks is not None:

@@ -1,4 +1,4 @@
-"""What a driver submits of a step: its stages, options and tasks."""
+"""The encoding and validation of the steps that a driver submits."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_OFFSET_BYTES = 8  # for each task, at the beginning of the blob
+_OFFSET_BYTES = 8  # the size of each task's entry in the blob's offset table
 
 
 class TaskBlob(msgspec.Struct, frozen=True, array_like=True):
@@ -23,11 +23,11 @@ class TaskBlob(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Payload(msgspec.Struct, frozen=True, array_like=True):
-    """What the journal keeps of a step for its coordinator.
+    """The blobs of a step, as recorded in the coordinator's journal.
 
     Attributes:
-        tasks: a blob for each stage whose tasks are known.
-        files: further blobs that workers will ask for.
+        tasks: one blob for each stage whose tasks are known.
+        files: the other blobs that workers will request.
     """
 
     tasks: tuple[TaskBlob, ...]
@@ -35,7 +35,7 @@ class Payload(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Submission(msgspec.Struct, frozen=True, array_like=True):
-    """See the module."""
+    """A step as a driver submits it: its stages, its scheduler options and its blobs."""
 
     stages: tuple[StageSpec, ...]
     options: JobOptions
@@ -52,22 +52,22 @@ def encode_submission(submission: Submission) -> bytes:
 
 
 def decode_submission(data: bytes) -> Submission:
-    """Returns what :func:`encode_submission` encoded. The scheduler checks its stages and options.
+    """Decodes a submission. Its stages and options are validated later, by the scheduler.
 
     Raises:
-        ProtocolError: the bytes are something else.
+        ProtocolError: the bytes are not a valid submission.
     """
     try:
         return _SUBMISSION.decode(data)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise ProtocolError(f"a step that does not parse: {error}") from error
+        raise ProtocolError(f"the submitted step does not parse: {error}") from error
 
 
 def check_tasks(submission: Submission, size_of: Callable[[str], int]) -> None:
-    """Checks that a new step has its tasks, so that a few bytes of a driver do not make a coordinator fill its memory.
+    """Checks a new step's task count against its blobs, so that a tiny message cannot exhaust memory.
 
     Args:
-        size_of: returns the bytes that a blob has. What the driver says of them does not count.
+        size_of: returns the actual size of a blob. The size that the driver claims is not trusted.
 
     Raises:
         UsageError: a stage has no blob of tasks, or one that is too small for them, or there are too many tasks.
@@ -76,23 +76,23 @@ def check_tasks(submission: Submission, size_of: Callable[[str], int]) -> None:
     if len(blobs) != len(submission.stages) or any(
         size_of(blob.name) < _OFFSET_BYTES * stage.tasks for blob, stage in zip(blobs, submission.stages, strict=True)
     ):
-        raise UsageError("the coordinator has not got the tasks of this step: run the job again")
+        raise UsageError("the coordinator does not have the tasks of this step: run the job again")
     if (tasks := sum(stage.tasks for stage in submission.stages)) > TASKS_MAX:  # stages may name the same blob
-        raise UsageError(f"a step of {tasks:,} tasks: up to {TASKS_MAX:,} are possible")
+        raise UsageError(f"the step has {tasks:,} tasks: up to {TASKS_MAX:,} are possible")
 
 
 def encode_payload(payload: Payload) -> bytes:
-    """Returns what the journal keeps."""
+    """Encodes a step's payload for the journal."""
     return msgspec.msgpack.encode(payload)
 
 
 def decode_payload(data: bytes) -> Payload:
-    """Returns what :func:`encode_payload` encoded."""
+    """Decodes a step's payload from the journal."""
     return _PAYLOAD.decode(data)
 
 
 def names_of(payload: bytes) -> list[str]:
-    """Returns the names of the blobs of a step, by what the journal keeps of it."""
+    """Returns the names of all blobs in a step's encoded payload."""
     return [blob.name for blob in blobs_of(decode_payload(payload))]
 
 
