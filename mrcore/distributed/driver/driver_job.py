@@ -29,7 +29,7 @@ from mrcore.scheduler.ledger import JobLedger, Ledger, decode_ledger
 from mrcore.scheduler.records import AnswerGiven, AttemptCommitted, OutputLost, WorkerEvicted, decode_record
 from mrcore.scheduler.spec import NO_BUILD
 from mrcore.storage.inputs.blobs import name_of_bytes, read_piece
-from mrcore.wire import cluster_messages as said
+from mrcore.wire import cluster_messages as worker_wire
 from mrcore.wire import driver_messages as wire
 from mrcore.wire.blob_messages import PIECE_BYTES, AskPiece, BlobPiece
 from mrcore.wire.cluster_messages import FROM_WORKER
@@ -329,28 +329,30 @@ class DriverJob:
     def _hear(self, message: object, worker: str, stamp: int) -> None:
         """Turns a worker's note, attempt outcome or heartbeat into job events."""
         match message:
-            case said.AttemptNoted() if message.text.startswith(OTHER_VERSION):
+            case worker_wire.AttemptNoted() if message.text.startswith(OTHER_VERSION):
                 self._warn_of_library(message, worker, stamp)
-            case said.AttemptNoted():
+            case worker_wire.AttemptNoted():
                 self._watcher.say(Noted(message.kind.value, message.text, shown_attempt(message.attempt), stamp))
-            case said.AttemptFailed() | said.AttemptFinished():
-                was_stopped = isinstance(message, said.AttemptFailed) and message.failure is FailureClass.CANCELLED
+            case worker_wire.AttemptFailed() | worker_wire.AttemptFinished():
+                was_stopped = (
+                    isinstance(message, worker_wire.AttemptFailed) and message.failure is FailureClass.CANCELLED
+                )
                 self._reports.end(message, stamp, was_stopped=was_stopped)
                 self._fetched_by_workers += message.fetched_bytes
-                if isinstance(message, said.AttemptFailed) and message.is_local_fault:
+                if isinstance(message, worker_wire.AttemptFailed) and message.is_local_fault:
                     self._warn_of_fault(message, worker)
-            case said.Heartbeat():
+            case worker_wire.Heartbeat():
                 for running in message.running:
                     self._reports.count(running.attempt, running.progress_bytes)
 
-    def _warn_of_fault(self, failure: said.AttemptFailed, worker: str) -> None:
+    def _warn_of_fault(self, failure: worker_wire.AttemptFailed, worker: str) -> None:
         """Logs why the job avoids a faulty worker, once per worker and only for the first few workers."""
         if worker not in self._faulty and len(self._faulty) < FAULTS_TOLD_MAX:
             self._faulty.add(worker)
             host = f" on {self._workers[worker]}" if self._workers.get(worker) else ""
             self._watcher.say(Noted("log", f"avoiding worker {worker}{host}: {failure.text}"))
 
-    def _warn_of_library(self, note: said.AttemptNoted, worker: str, stamp: int) -> None:
+    def _warn_of_library(self, note: worker_wire.AttemptNoted, worker: str, stamp: int) -> None:
         """Warns once for each mismatched library version, naming the first worker that has it."""
         from mrcore.engine.python.libraries import warning
 
