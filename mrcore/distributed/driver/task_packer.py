@@ -1,7 +1,7 @@
-"""Turns the tasks of a step into what travels to a cluster: their specs, and the driver's files that they name.
+"""Packs the tasks of a step for a cluster: their specs, and the driver's files that the specs refer to.
 
-Files travel as blobs, which the coordinator asks for if it has none of that name. Input files do so only if they are
-small: otherwise all machines must see them under the same path.
+Files are sent as blobs, which the coordinator requests unless it already has them. Input files are sent only if they
+are small. Otherwise all machines must see them at the same path.
 """
 
 from __future__ import annotations
@@ -37,27 +37,28 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.marked_folder import MarkedFolder
 
 SHIPPED_BYTES = 64 << 20
-"""Input files are sent to workers that do not see them if all together have at most so many bytes."""
+"""Input files are sent to workers that cannot see them if their total size is at most this many bytes."""
 FETCH_FROM_PERCENT = 50
-"""Reduce tasks take slots that no map task wants, and fetch, when this share of the map tasks is done."""
+"""Once this percentage of the map tasks is done, reduce tasks may take spare slots and start fetching."""
 
 
 class TaskPacker:
-    """See the module.
+    """Builds the blobs and the stage description for each step of a job.
 
     Args:
         job: the job's name on the cluster.
-        folder: has the driver's files, and gets those that only others read.
-        memory_bytes, cpu_milli: what an attempt takes.
-        hedge: whether workers ask others for outputs that are late.
-        trace: of the job, if it has one.
-        attachments: what is sent with the job.
-        urls: one for each store that the job uses. Their settings are sent as a variable, anew when they change.
+        folder: the driver's job directory. Temporary files for the cluster are also written there.
+        memory_bytes, cpu_milli: the resources that each attempt needs.
+        hedge: whether workers send a hedged request to another replica when a fetch is slow.
+        trace: the job's trace context, if any.
+        attachments: the variables and data files that are sent with the job.
+        urls: one URL for each object store that the job uses. The stores' settings are sent as a variable, and resent
+            when they change.
 
     Attributes:
-        here: names of outputs that the driver has fetched, so that they are files of its own.
-        shares_folder: whether workers that see the driver's folder move the outputs that it wants there.
-        unwritten: the blob with the job's sources of messages; empty: it has none.
+        here: the names of the outputs that the driver has fetched, which now count as its own files.
+        shares_folder: whether workers that can access the driver's directory move the outputs that it needs there.
+        unwritten: the memory-only blob with the job's message sources, or empty if it has none.
     """
 
     def __init__(
@@ -77,8 +78,8 @@ class TaskPacker:
             env = dict(attachments.env)
             self.unwritten = unwritten_blob(env.pop(SOURCES_VARIABLE).encode())
             attachments = attachments._replace(env=env) if env or attachments.files else None
-        # and the file with their blob
         self._attachments = attachments
+        # The path of the file with the packed attachments.
         self._packed = b""
         self._urls = urls
         self._stores = dict[str, str]()
@@ -90,36 +91,37 @@ class TaskPacker:
         self._hedge = hedge
         self.here: set[str] = set()
         self.shares_folder = True
-        self._blobs: dict[bytes, TaskBlob] = {}  # by path, of files that do not change
-        self._sent: dict[bytes, None] = {}  # files that only others read
+        self._blobs: dict[bytes, TaskBlob] = {}  # a cache by path; the files do not change
+        self._sent: dict[bytes, None] = {}  # files written only for the cluster to read
         self._marked: MarkedFolder | None = None
 
     def pack(
         self, specs: Sequence[TaskSpec], runs: tuple[str, int] | None, run_count: int, *, stays: bool
     ) -> tuple[StageSpec, Payload, dict[str, bytes]]:
-        """Returns what the coordinator is told of a step, and by name the files in which its blobs are.
+        """Returns a step's stage description, its list of blobs, and the local path of each blob by name.
 
         Args:
-            specs: of the tasks.
-            runs: the step, and the stage in it, whose outputs these tasks merge; None: none without a name.
-            run_count: how many these are.
-            stays: the outputs stay on the machines that make them; otherwise the driver wants them.
+            specs: the specs of the step's tasks.
+            runs: the step and stage whose outputs these tasks merge, or None if the specs name all their inputs.
+            run_count: the number of those outputs.
+            stays: whether the outputs stay on the workers, rather than going to the driver.
         """
         specs = [spec.idle if spec.is_uploaded else spec for spec in specs]
-        read = dict[tuple[str, int], None]()
+        # Each file that the specs name is either an output on the workers, or a local file to upload.
+        input_stages = dict[tuple[str, int], None]()
         files = list[SentFile]()
         for name in names_in(specs):
             output = self._output_of(name)
             if output is not None:
-                read[output] = None
+                input_stages[output] = None
                 continue
             blob = self._blob_of(os.path.join(self._folder, name))
             files.append(SentFile(name, blob.name, blob.size))
-        places = next((spec.code.places for spec in specs if spec.code is not None), ())
-        modules = modules_of(places, self._name_and_size)
-        uploads = any(spec.upload for spec in specs)  # a receipt in the folder of a dead driver would be lost
-        folder = self._marked_folder() if self.shares_folder and not stays and not uploads else None
-        attached = self._attached()
+        import_paths = next((spec.code.places for spec in specs if spec.code is not None), ())
+        modules = modules_of(import_paths, self._name_and_size)
+        uploads = any(spec.upload for spec in specs)  # a receipt in the directory of a dead driver would be lost
+        output_directory = self._marked_folder() if self.shares_folder and not stays and not uploads else None
+        attachments_blob = self._attached()
         encoded_specs, shared_values = encode_specs(specs)
         context = StepContext(
             self._job,
@@ -127,27 +129,27 @@ class TaskPacker:
             tuple(files),
             self._inputs(specs),
             modules,
-            folder,
+            output_directory,
             self._trace,
-            None if attached is None else (attached.name, attached.size),
+            None if attachments_blob is None else (attachments_blob.name, attachments_blob.size),
             shared_values,
             (name_of_bytes(self.unwritten), len(self.unwritten)) if self.unwritten else None,
         )
         context_blob, context_path = self._write(encode_context(context))
-        sent = [
+        tasks = [
             SentTask((context_blob.name, context_blob.size), encoded, *merged, self._hedge)
             for spec, encoded in zip(specs, encoded_specs, strict=True)
             for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
         ]
-        tasks_blob, tasks_path = self._write(encode_tasks(sent))
+        tasks_blob, tasks_path = self._write(encode_tasks(tasks))
         paths = {context_blob.name: context_path, tasks_blob.name: tasks_path}
         paths |= {blob.name: path for path, blob in self._blobs.items()}
-        further = [TaskBlob(one.blob, one.size) for one in files]
-        further += [TaskBlob(one.blob, one.size) for one in context.inputs if one.blob]
-        further += [TaskBlob(one.blob, one.size) for one in modules]
-        further += [attached] if attached else []
+        file_blobs = [TaskBlob(file.blob, file.size) for file in files]
+        file_blobs += [TaskBlob(input_file.blob, input_file.size) for input_file in context.inputs if input_file.blob]
+        file_blobs += [TaskBlob(module.blob, module.size) for module in modules]
+        file_blobs += [attachments_blob] if attachments_blob else []
         if runs is not None:
-            read[runs] = None
+            input_stages[runs] = None
         sizes = tuple([sum(max(0, span.stop - span.start) for span in spec.spans) for spec in specs])
         stage = StageSpec(
             len(specs),
@@ -157,15 +159,15 @@ class TaskPacker:
             sizes,
             _hosts_of(specs),
             FETCH_FROM_PERCENT,
-            tuple(read),
+            tuple(input_stages),
         )
-        payload = Payload((tasks_blob,), tuple(dict.fromkeys([context_blob, *further])))
+        payload = Payload((tasks_blob,), tuple(dict.fromkeys([context_blob, *file_blobs])))
         return stage, payload, paths
 
     def _attached(self) -> TaskBlob | None:
         """Returns the blob with the job's variables and data files, if it has any."""
         attachments = self._attachments
-        stores = self._stores
+        previous_stores = self._stores
         if self._urls:
             from mrcore.storage.inputs.attachments import Attachments
             from mrcore.storage.stores.access import files_for_workers, variable_for_workers
@@ -175,20 +177,20 @@ class TaskPacker:
             attachments = Attachments({**env, **self._stores}, {**files, **files_for_workers(self._urls)})
         if attachments is None:
             return None
-        if self._packed not in self._sent or stores != self._stores:
+        if self._packed not in self._sent or previous_stores != self._stores:
             self._packed = attachments.pack(self._folder)
             self._sent[self._packed] = None
         return self._blob_of(self._packed)
 
     def _marked_folder(self) -> MarkedFolder:
-        """Returns the folder as workers can recognize it."""
+        """Returns the job's directory with a marker file, by which workers recognize that they can access it."""
         if self._marked is None:
             self._marked = mark_folder(self._folder)
             self._sent[os.path.join(self._folder, self._marked.mark)] = None
         return self._marked
 
     def _output_of(self, name: bytes) -> tuple[str, int] | None:
-        """Returns step and stage of an output that workers hold; None: the file is here."""
+        """Returns the step and stage of an output that is on the workers, or None if the name is a local file."""
         text = os.fsdecode(os.path.basename(name))
         if not text.startswith(f"{self._job}-") or text in self.here:
             return None
@@ -196,39 +198,41 @@ class TaskPacker:
         return attempt.job, attempt.stage
 
     def _inputs(self, specs: Sequence[TaskSpec]) -> tuple[SentInput, ...]:
-        """Describes the input files of tasks. Small ones may travel."""
-        found = dict[bytes, tuple[bytes, int, int]]()
-        there = list[SentInput]()
+        """Returns the descriptions of the tasks' input files, with blobs if the files are small enough to send."""
+        local_files = dict[bytes, tuple[bytes, int, int]]()
+        remote_inputs = list[SentInput]()
         spans = [span for spec in specs for span in inputs_of(spec) if not (span.is_stream or is_object(span.copy))]
         states = {span.path: span.state for span in spans}
         for path, state in states.items():
             if (remote := find_remote(path)) is not None:
-                place = b"" if remote.hosts else remote.place  # a part of a dataset has no path
-                there.append(SentInput(path, place, remote.size, remote.mtime_ns, remote=remote.reference()))
+                absolute_path = b"" if remote.hosts else remote.place  # a part of a dataset has no path
+                remote_inputs.append(
+                    SentInput(path, absolute_path, remote.size, remote.mtime_ns, remote=remote.reference())
+                )
                 continue
-            # A file that standard input was redirected from has its own name on the other machines.
-            place = os.path.realpath(path) if path == name_for_all() else os.path.abspath(path)
+            # If standard input was redirected from a file, the other machines need that file's real path.
+            absolute_path = os.path.realpath(path) if path == name_for_all() else os.path.abspath(path)
             with reading(path):
-                state = state or state_of(os.stat(place))
-            found[path] = place, state.size, state.mtime_ns
-        newest = {*heapq.nlargest(FILES_MAX, found, key=lambda path: found[path][2])}
-        is_small = sum(size for _, size, _ in found.values()) <= SHIPPED_BYTES
-        return tuple(there) + tuple(
+                state = state or state_of(os.stat(absolute_path))
+            local_files[path] = absolute_path, state.size, state.mtime_ns
+        newest = {*heapq.nlargest(FILES_MAX, local_files, key=lambda path: local_files[path][2])}
+        is_small = sum(size for _, size, _ in local_files.values()) <= SHIPPED_BYTES
+        return tuple(remote_inputs) + tuple(
             [
                 SentInput(
                     path,
-                    place,
+                    absolute_path,
                     size,
                     mtime_ns,
-                    self._blob_of(os.path.realpath(place), size).name if is_small else "",
+                    self._blob_of(os.path.realpath(absolute_path), size).name if is_small else "",
                     checksum=_checksum(path, size) if path in newest else None,
                 )
-                for path, (place, size, mtime_ns) in found.items()
+                for path, (absolute_path, size, mtime_ns) in local_files.items()
             ]
         )
 
     def _blob_of(self, path: bytes, size: int | None = None) -> TaskBlob:
-        """Returns the blob with a file, or with its first bytes."""
+        """Returns the name and size of the blob for a file, or for its first ``size`` bytes."""
         if path not in self._blobs:
             with reading(path):
                 size = os.path.getsize(path) if size is None else size
@@ -236,18 +240,18 @@ class TaskPacker:
         return self._blobs[path]
 
     def _name_and_size(self, path: bytes) -> tuple[str, int]:
-        """Returns name and size of the blob with a file of the user's, who may have named a link to it."""
+        """Returns the name and size of the blob for a user's file, following symbolic links."""
         blob = self._blob_of(os.path.realpath(path))
         return blob.name, blob.size
 
     def _write(self, data: bytes) -> tuple[TaskBlob, bytes]:
-        """Writes a blob of this executor's own into the job's folder."""
+        """Writes bytes to a temporary blob file in the job's directory, and returns the blob and its path."""
         name, path = write_blob(self._folder, data)
         self._sent[path] = None
         return TaskBlob(name, len(data)), path
 
     def clear(self) -> None:
-        """Removes the files that only others read."""
+        """Deletes the temporary files that were written for the cluster."""
         for path in self._sent:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(path)
@@ -269,6 +273,6 @@ def _hosts_of(specs: Sequence[TaskSpec]) -> tuple[tuple[str, ...], ...]:
             if (remote := find_remote(span.path)) is not None:
                 for host in remote.hosts or (remote.host,):
                     sizes[host] = sizes.get(host, 0) + span.stop - span.start
-        most = max(sizes.values(), default=0)
-        hosts.append(tuple([host for host, size in sizes.items() if size == most]))
+        largest = max(sizes.values(), default=0)
+        hosts.append(tuple([host for host, size in sizes.items() if size == largest]))
     return tuple(hosts) if any(hosts) else ()

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 _WORKERS_MAX = 1 << 20
 _PAUSE_S = 0.2
 _ANSWER_S = 10.0
-_CONNECT_S_MIN = 2.0  # so that a timeout of 0 still looks once
+_CONNECT_S_MIN = 2.0  # so that a timeout of 0 still checks once
 _READY = ("live", "avoided")  # the states of a worker that gets tasks
 
 
@@ -30,7 +30,7 @@ def wait_for_workers(place: ClusterPlace, count: int, timeout_s: float | None) -
     The coordinator need not be up yet, nor its name resolve.
 
     Raises:
-        WorkerLostError: the time is over.
+        WorkerLostError: the timeout has expired.
         MrcoreError: the coordinator refuses the token.
     """
     check_number("workers", count, 0, _WORKERS_MAX)
@@ -59,6 +59,7 @@ def wait_for_workers(place: ClusterPlace, count: int, timeout_s: float | None) -
 
 
 def _reason(view: View) -> str:
+    """Returns the most likely reason why too few workers are ready, or else general advice."""
     if view.refusals:
         return f"the coordinator refuses {view.refusals[0].worker}: {view.refusals[0].reason}"
     for worker in view.workers:

@@ -1,4 +1,12 @@
-"""Who is in a cluster, and who has what: the blocks of :mod:`mrcore.cluster` on the data ports of real machines.
+"""Gossip membership and the ring of locations, with which workers find outputs while the coordinator is down.
+
+The protocols are in :mod:`mrcore.cluster`. This package runs them over the data ports of real machines. Start with
+``node``.
+
+- Transport and naming: ``connections`` and ``contact``.
+- The ring: ``ring`` drives Chord, and ``ring_membership`` decides which workers join.
+- Its contents: ``entries`` (format), ``own_entries`` (publishing) and ``locations`` (task outputs).
+- ``worker_member`` combines these for a worker.
 
 A worker's position in the ring is a verifiable hash of its host, address and start time, so it cannot be chosen.
 Rejected alternatives:

@@ -1,7 +1,7 @@
-"""The connections on which this process speaks to other members. What cannot be delivered is dropped.
+"""Outgoing connections to other cluster members, with best-effort delivery.
 
-There is one to each member that something was said to just now. The blocks that speak here expect that messages are
-lost: they ask again, or somebody else.
+A connection is kept to each member that was recently sent a message. Undeliverable messages are dropped. The gossip and
+ring protocols tolerate that: they retry, or ask another member.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
     from mrcore.net.greeting import Known, PeerConnection
 
-WAITING_MAX = 64  # messages that wait for a connection
-IDLE_S = 30.0  # less than a listener waits for the next message
-AGAIN_S = 1.0  # after a failure; what is said in the meantime is dropped
+WAITING_MAX = 64  # messages queued per member while connecting
+IDLE_S = 30.0  # shorter than the listener's idle timeout
+AGAIN_S = 1.0  # the delay after a failure, during which messages are dropped
 QUEUE_BYTES = 1 << 20
-"""So much may wait for a member that takes nothing. Its lease is over before it takes these bytes."""
+"""The send buffer limit for a member that is not reading. Its lease would expire before it read this much."""
 
 
 class _Outgoing:
-    """The connection to one member, from when it is wanted.
+    """The state of the connection to one member, from the first message on.
 
     Attributes:
-        used: when something was said on it last.
-        again: when it may be dialled again; 0: it is there, or on its way.
+        used: when a message was last sent.
+        again: when the member may be redialled after a failure, or 0 while connected or connecting.
     """
 
     def __init__(self) -> None:
@@ -54,12 +54,12 @@ class _Outgoing:
 
 
 class MemberConnections:
-    """Outgoing connections, by member. All calls are made on the thread of the loop.
+    """Outgoing connections, by member. Used only on the event loop thread.
 
     Args:
-        loop: has the thread.
-        key: returns the key with which this process speaks now; None: it has none yet, so it says nothing.
-        note: takes lines for the log.
+        loop: the event loop.
+        key: returns the current membership key, or None if there is none yet, in which case nothing is sent.
+        note: writes a line to the log.
     """
 
     def __init__(self, loop: EventLoop, key: Callable[[], bytes | None], note: Callable[[str], None]) -> None:
@@ -67,10 +67,10 @@ class MemberConnections:
         self._key = key
         self._note = note
         self._outgoing: dict[tuple[str, ...], _Outgoing] = {}
-        self._refused: dict[tuple[str, ...], None] = {}  # who does not take us for a member; the log has them once
+        self._refused: dict[tuple[str, ...], None] = {}  # members whose authentication failure was already logged
 
     def say(self, addresses: tuple[str, ...], body: bytes) -> None:
-        """Says something to the member at some addresses, now or as soon as there is a connection; or never."""
+        """Sends a message to the member at the given addresses, connecting first if needed. It may be dropped."""
         if self._key() is None or len(body) > BODY_BYTES_MAX:
             return
         outgoing = self._outgoing.get(addresses)
@@ -89,27 +89,28 @@ class MemberConnections:
             outgoing.waiting.append(body)
 
     def _look_up(self, addresses: tuple[str, ...], outgoing: _Outgoing) -> None:
-        """Finds where names lead, on a thread of its own, because that may take seconds."""
+        """Resolves the addresses and then dials. Host names are resolved on a thread, since DNS may take seconds."""
 
         def run() -> None:
-            found: list[Endpoint] = []
+            endpoints: list[Endpoint] = []
             for address in addresses:
                 with contextlib.suppress(MrcoreError):
-                    found += resolve(parse_addresses(address.removeprefix(PLAIN), 0)[0])
-            self._loop.soon(lambda: self._dial(addresses, outgoing, found))
+                    endpoints += resolve(parse_addresses(address.removeprefix(PLAIN), 0)[0])
+            self._loop.soon(lambda: self._dial(addresses, outgoing, endpoints))
 
         if all(address.rpartition(":")[0].strip("[]").replace(".", "").isdigit() for address in addresses):
-            run()  # it takes no time then
+            run()  # numeric addresses resolve instantly
             return
         try:
             threading.Thread(target=run, name="mrcore-names", daemon=True).start()
-        except RuntimeError:  # the system has no room for a thread
+        except RuntimeError:  # the system cannot start another thread
             outgoing.again = time.monotonic() + AGAIN_S
 
-    def _dial(self, addresses: tuple[str, ...], outgoing: _Outgoing, found: list[Endpoint]) -> None:
+    def _dial(self, addresses: tuple[str, ...], outgoing: _Outgoing, endpoints: list[Endpoint]) -> None:
+        """Starts connecting to the resolved endpoints, unless this connection was abandoned in the meantime."""
         if self._outgoing.get(addresses) is not outgoing:
             return
-        if not found:
+        if not endpoints:
             self._drop(addresses, outgoing)
             return
 
@@ -119,14 +120,14 @@ class MemberConnections:
 
         try:
             outgoing.dialler = Dialler(
-                found,
+                endpoints,
                 begin,
                 self._loop.watch,
                 partial(self._connected, addresses, outgoing),
                 lambda error: self._drop(addresses, outgoing, error),
                 is_plain=addresses[0].startswith(PLAIN),
             )
-        except MrcoreError as error:  # there are too many open files, or somebody has spoilt the file of tokens
+        except MrcoreError as error:  # too many open files, or a corrupt token file
             self._drop(addresses, outgoing, error)
 
     def _connected(self, addresses: tuple[str, ...], outgoing: _Outgoing, known: Known) -> None:
@@ -140,14 +141,18 @@ class MemberConnections:
             self.say(addresses, body)
 
     def _stir(self, addresses: tuple[str, ...], outgoing: _Outgoing, connection: PeerConnection, mask: int) -> None:
-        """Notices that the other side takes more, or that it has ended the connection. It never says anything."""
+        """Flushes pending output, and closes the connection if it becomes readable: the peer never sends data."""
         if mask & select.POLLOUT:
-            connection.go_on()  # also if it is closed here, and something is still to be sent
+            connection.go_on()  # also after a local close, while data remains to be sent
         if mask & ~select.POLLOUT and connection.receive() is not None and outgoing.connection is connection:
             self._end(addresses, outgoing)
 
     def _drop(self, addresses: tuple[str, ...], outgoing: _Outgoing, error: MrcoreError | None = None) -> None:
-        """Gives a connection up. Why somebody is silent is no news, but one of another cluster should not be there."""
+        """Closes a failed connection and delays the next attempt.
+
+        Only authentication failures are logged. An unresponsive member is normal, but a member of another cluster is
+        not.
+        """
         self._end(addresses, outgoing)
         outgoing.again = time.monotonic() + AGAIN_S
         self._outgoing[addresses] = outgoing
@@ -168,12 +173,12 @@ class MemberConnections:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until :meth:`look_after` has something to do; None: nothing is."""
+        """The number of seconds until :meth:`look_after` has work to do, or None if there are no connections."""
         waits = [outgoing.dialler.timeout_s for outgoing in self._outgoing.values() if outgoing.dialler is not None]
         return min((wait for wait in waits if wait is not None), default=IDLE_S if self._outgoing else None)
 
     def look_after(self, now_ns: int) -> None:
-        """Gives up who does not answer, and ends connections on which nothing is said any more."""
+        """Times out connection attempts, and closes idle connections."""
         now = time.monotonic()
         for addresses, outgoing in list(self._outgoing.items()):
             if outgoing.dialler is not None:
@@ -182,6 +187,6 @@ class MemberConnections:
                 self._end(addresses, outgoing)
 
     def close(self) -> None:
-        """Ends all connections. What was said goes out before that, if the other side takes it."""
+        """Closes all connections. Buffered messages are still sent if the peer reads them."""
         for addresses, outgoing in list(self._outgoing.items()):
             self._end(addresses, outgoing)

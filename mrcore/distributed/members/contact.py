@@ -1,13 +1,13 @@
-"""How members name each other: one text says on which host a member is, where it listens, and which of its lives it is.
+"""A member's contact string, which contains its host, its incarnation and its listening addresses.
 
 ::
 
     contact := HOST "/" LIFE "@" ADDRESS ("," ADDRESS)* [ "#" RING ]
 
-LIFE and RING are numbers with base 36. A process has a new LIFE each time that it starts, and each time that it joins
-the ring. So nobody takes it for the one before, and its place in the ring is another one. RING is that of which it is
-a member now. The whole text is the address of a member in :mod:`mrcore.cluster.membership`. Without the ring, it is the
-name of a member in :mod:`mrcore.cluster.chord`.
+LIFE (the incarnation) and RING are base-36 numbers. A process takes a new LIFE each time it starts or joins the ring,
+so it is never mistaken for its predecessor, and gets a new position in the ring. RING identifies the ring that it
+currently belongs to. The whole string is the member's address in :mod:`mrcore.cluster.membership`. Without the ring, it
+is the member's name in :mod:`mrcore.cluster.chord`.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from mrcore.errors import ProtocolError, UsageError
 _CONTACT = re.compile(r"([^/@#,]{1,64})/([0-9a-z]{1,13})@([^/@#]+)(?:#([0-9a-z]{1,13}))?")
 _STRANGE = re.compile(r"[^!-~]|[/@#,]")
 _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
-_RING_CHARACTERS = 14  # with its mark
+_RING_CHARACTERS = 14  # including the "#"
 
 
 class Contact(NamedTuple):
-    """See the module; ``ring`` is 0 if it is in none."""
+    """A member's host, incarnation (``life``), addresses and ring number. ``ring`` is 0 outside of any ring."""
 
     host: str
     life: int
@@ -39,27 +39,27 @@ class Contact(NamedTuple):
 
     @property
     def member(self) -> Member:
-        """The member of a ring that it is, or would be."""
+        """This contact's identity in the ring, whether or not it has joined."""
         return make_member(str(self._replace(ring=0)), self.host, 0)
 
 
 def parse_contact(text: str) -> Contact:
-    """Returns what a text says.
+    """Parses a contact string.
 
     Raises:
-        ProtocolError: it is no contact.
+        ProtocolError: the string is not a valid contact.
     """
-    found = _CONTACT.fullmatch(text)
-    if found is None or len(text) > ADDRESS_MAX:
+    match = _CONTACT.fullmatch(text)
+    if match is None or len(text) > ADDRESS_MAX:
         raise ProtocolError(f"invalid member contact: {text[:ADDRESS_MAX]!r}")
-    return Contact(found[1], int(found[2], 36), tuple(found[3].split(",")), int(found[4] or "0", 36))
+    return Contact(match[1], int(match[2], 36), tuple(match[3].split(",")), int(match[4] or "0", 36))
 
 
 def contact_of(host: str, life: int, addresses: tuple[str, ...]) -> Contact:
-    """Returns the contact of a member: with as many of its addresses as there is room for.
+    """Returns a member's contact, with as many of its addresses as fit the length limit.
 
     Raises:
-        UsageError: not even the first address has room.
+        UsageError: not even the first address fits.
     """
     host = _STRANGE.sub("-", host)[:64]
     for count in range(len(addresses), 0, -1):
@@ -70,7 +70,7 @@ def contact_of(host: str, life: int, addresses: tuple[str, ...]) -> Contact:
 
 
 def is_true(member: Member) -> bool:
-    """Whether a member of a ring has the place and the host that its name gives it, so that nobody chooses a place."""
+    """Returns whether a ring member's position and host match its name. This stops members choosing a position."""
     try:
         return parse_contact(member.name).member == member
     except ProtocolError:

@@ -1,8 +1,8 @@
-"""One process of a cluster among the others: it knows who is there, and asks the ring who has what.
+"""A process's membership node, which tracks the live members and gives access to the ring.
 
-Each worker has such a node, and so has the coordinator. They gossip (:mod:`mrcore.cluster.membership`), and one worker
-of each host is in the ring (:mod:`mrcore.cluster.chord`). All of that goes over the data ports, so that it also goes on
-while there is no coordinator. What decides about attempts are the leases of workers, and never the gossip.
+Every worker has a node, and so does the coordinator. All nodes gossip (:mod:`mrcore.cluster.membership`), and one
+worker per host is in the ring (:mod:`mrcore.cluster.chord`). The traffic uses the data ports, so it continues while the
+coordinator is down. The fate of attempts depends only on workers' leases, never on gossip.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ if TYPE_CHECKING:
     from mrcore.transfer.segment_server import SegmentServer
 
 COORDINATOR = "~"
-"""Begins the names of coordinators. No worker has such a one."""
-KEEP_S = 0.5  # how often the coordinator looks at the ring
-WAITING_MAX = 1000  # messages that have come, and are not read yet; others are lost, as on the way
-ERROR_S = 1.0  # after an error of its own, a node does nothing for so long
+"""The prefix of coordinators' member names. No worker name starts with it."""
+KEEP_S = 0.5  # how often the coordinator checks the ring's membership
+WAITING_MAX = 1000  # the limit on unprocessed incoming messages; any more are dropped
+ERROR_S = 1.0  # how long a node pauses after an internal error
 _GOSSIP = b"g"
 _RING = b"r"
 _INVITATION = b"i"
@@ -49,12 +49,12 @@ _invitations = msgspec.msgpack.Decoder(tuple[_NUMBER, _TEXTS, _TEXTS])
 
 
 class Self(NamedTuple):
-    """Who a node is.
+    """The identity of the local node.
 
     Attributes:
-        name: as in :class:`mrcore.cluster.Membership`.
-        host: what it dies with.
-        addresses: of its data port.
+        name: its name in :class:`mrcore.cluster.Membership`.
+        host: its machine, which is its failure domain.
+        addresses: the addresses of its data port.
     """
 
     name: str
@@ -63,21 +63,22 @@ class Self(NamedTuple):
 
 
 class MemberNode:
-    """See the module. The constructor may be called on any thread, and all else on the thread of the loop.
+    """Runs gossip and the ring for one process. Any thread may create it, but only the loop thread may use it.
 
     Args:
-        loop: has the thread.
-        me: who this is. If its name begins with ``COORDINATOR``, it looks after the ring, and holds nothing.
-        ports: its data ports.
-        note: takes lines for the log.
+        loop: the event loop.
+        me: the node's identity. If its name starts with ``COORDINATOR``, the node manages the ring's membership and
+            stores no values.
+        ports: the process's data ports.
+        note: writes a line to the log.
 
     Attributes:
-        keys: of the members; this one speaks with the first.
-        ring: who has what.
-        since: by name, when the present status of a member was learnt, in seconds since 1970.
+        keys: the accepted membership keys. This node sends with the first.
+        ring: the distributed hash table of locations.
+        since: by member name, when its current status was learnt, in Unix seconds.
 
     Raises:
-        UsageError: its address is too long.
+        UsageError: the node's address is too long.
     """
 
     def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
@@ -104,13 +105,13 @@ class MemberNode:
         loop.soon(lambda: loop.add(self))
 
     def learn_keys(self, keys: tuple[bytes, ...]) -> None:
-        """Takes the keys of the cluster's members. Without one, this node neither speaks nor hears."""
+        """Sets the membership keys. Without a key, this node neither sends nor receives."""
         if keys != self.keys:
             self.keys = keys
             for port in self._ports:
                 port.hear_members({name_of(key): key for key in keys}, self._wait)
 
-    # ---- who is there -----------------------------------------------------------------------------------
+    # ---- members -----------------------------------------------------------------------------------
 
     @property
     def members(self) -> Sequence[Member]:
@@ -118,44 +119,44 @@ class MemberNode:
         return sorted(self._gossip.members.values())
 
     def greet(self, addresses: tuple[str, ...]) -> None:
-        """Makes itself known to a worker that is new here. Raises UsageError if its address is too long."""
+        """Introduces this node to a new worker. Raises UsageError if the worker's address is too long."""
         self._do(self._gossip.greet(str(contact_of("new", 0, addresses)), time.monotonic_ns()))
 
     def vouch(self, name: str) -> None:
-        """Says that a worker is there that nobody can dial."""
+        """Announces that a worker without a data port is alive, on that worker's behalf."""
         self._do(self._gossip.vouch(name, time.monotonic_ns()))
 
     def renounce(self, name: str) -> None:
-        """Says that such a worker has gone."""
+        """Announces that a worker for which this node vouched has left."""
         self._do(self._gossip.renounce(name, time.monotonic_ns()))
 
     def is_alive(self, name: str) -> bool:
-        """Whether a member is there, as far as this one knows."""
+        """Returns whether a member is known and not declared dead."""
         member = self._gossip.members.get(name)
         return member is not None and member.status is not MemberStatus.DEAD
 
     @property
     def workers(self) -> dict[str, Contact]:
         """The workers that are alive and can be dialled, by their names."""
-        found = {}
-        for one in self._gossip.members.values():
-            if one.status is not MemberStatus.DEAD and one.address and one.name[0] != COORDINATOR:
+        contacts = {}
+        for member in self._gossip.members.values():
+            if member.status is not MemberStatus.DEAD and member.address and member.name[0] != COORDINATOR:
                 try:
-                    found[one.name] = parse_contact(one.address)
+                    contacts[member.name] = parse_contact(member.address)
                 except ProtocolError:
-                    continue  # somebody with our token has made it up
-        return found
+                    continue  # forged by a peer that has our token
+        return contacts
 
     # ---- messages ---------------------------------------------------------------------------------------
 
     def _wait(self, body: bytes) -> None:
-        """Takes what another member says, on any thread."""
+        """Queues a message from another member for the event loop. Safe to call from any thread."""
         if len(self._heard) < WAITING_MAX:
             self._heard.append(body)
             self._loop.soon(self._hear)
 
     def _hear(self) -> None:
-        """Reads a message. What makes no sense is left out: nothing of a worker may end by that."""
+        """Handles the next queued message. An invalid one is logged and dropped, so it cannot harm the worker."""
         body = self._heard.popleft()
         if self._is_over:
             return
@@ -171,28 +172,33 @@ class MemberNode:
         except Exception as error:
             self._note(f"invalid message from another member: {clipped(told(error), TEXT_MAX)}")
 
-    def _accept(self, ring: int, first: Iterable[str], contacts: Iterable[str]) -> None:
+    def _accept(self, ring: int, founders: Iterable[str], contacts: Iterable[str]) -> None:
+        """Leaves, creates or joins a ring as the coordinator requests. A coordinator ignores invitations."""
         if self._ring_membership is not None:
             return
         if not ring:
             self.ring.leave()
-        elif members := [parse_contact(one).member for one in first]:
+        elif members := [parse_contact(contact).member for contact in founders]:
             self.ring.found(ring, members)
         else:
-            self.ring.join(ring, [parse_contact(one).member for one in contacts])
+            self.ring.join(ring, [parse_contact(contact).member for contact in contacts])
 
-    def _invite(self, one: Invitation, to: Contact) -> None:
-        texts = [[str(contact._replace(ring=0)) for contact in some] for some in (one.first, one.contacts)]
-        self._connections.say(to.addresses, _INVITATION + msgspec.msgpack.encode((one.ring, *texts)))
+    def _invite(self, invitation: Invitation, recipient: Contact) -> None:
+        texts = [
+            [str(contact._replace(ring=0)) for contact in contacts]
+            for contacts in (invitation.first, invitation.contacts)
+        ]
+        self._connections.say(recipient.addresses, _INVITATION + msgspec.msgpack.encode((invitation.ring, *texts)))
 
     def _announce(self, contact: Contact) -> None:
-        """Lets all members know that this one is in another ring now."""
+        """Gossips this node's new contact after it has joined or left a ring."""
         self._do(self._gossip.move(str(contact), time.monotonic_ns()))
 
     def _do(self, actions: Iterable[Action]) -> None:
+        """Executes the gossip protocol's actions: sends its messages, and records status changes."""
         for action in actions:
             if isinstance(action, SendMessage):
-                with contextlib.suppress(ProtocolError):  # somebody with our key has made this member up
+                with contextlib.suppress(ProtocolError):  # a peer that has our key forged this member
                     self._connections.say(parse_contact(action.address).addresses, _GOSSIP + action.payload)
             elif isinstance(action, ReportMember):
                 self._has_changed = True
@@ -206,14 +212,14 @@ class MemberNode:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds until somebody needs a look."""
+        """The number of seconds until :meth:`work` must run again."""
         now = time.monotonic()
         waits = [self._gossip.due_ns / 1e9 - now, self._next_look - now]
         waits += [wait for wait in (self._connections.timeout_s, self.ring.timeout_s) if wait is not None]
         return max(0.0, min(waits), self._quiet_until - now)
 
     def work(self, now_ns: int) -> None:
-        """Does what is due. If that fails, all else in this process goes on, and so does this node after a pause."""
+        """Runs the due timers. An error is logged and pauses this node briefly, without affecting the process."""
         if time.monotonic() < self._quiet_until:
             return
         try:
@@ -235,28 +241,29 @@ class MemberNode:
             self._look()
 
     def _learn(self) -> None:
-        """Has the ring know all its members, so that it finds most keys at once."""
+        """Gives the ring the full member table from gossip, so that most lookups take one hop."""
         workers = self.workers
-        known = self._gossip.members
-        if len(self._status) > 2 * len(known):
-            self.since = {name: then for name, then in self.since.items() if name in known}
-            self._status = {name: status for name, status in self._status.items() if name in known}
+        members = self._gossip.members
+        if len(self._status) > 2 * len(members):
+            self.since = {name: changed_at for name, changed_at in self.since.items() if name in members}
+            self._status = {name: status for name, status in self._status.items() if name in members}
         if not self.ring.is_member:
             self.ring.visit(main_ring(workers.values()))
         if number := self.ring.number:
-            self.ring.learn(number, [one.member for one in workers.values() if one.ring == number])
+            self.ring.learn(number, [worker.member for worker in workers.values() if worker.ring == number])
 
     def _look(self) -> None:
+        """On the coordinator, asks workers to join or leave the ring as needed."""
         if self._ring_membership is not None:
             workers = self.workers
-            for one in self._ring_membership.look(workers, time.monotonic_ns(), time.time_ns() // 1_000_000):
-                self._invite(one, workers[one.to])
+            for invitation in self._ring_membership.look(workers, time.monotonic_ns(), time.time_ns() // 1_000_000):
+                self._invite(invitation, workers[invitation.to])
 
     def leave(self, error: BaseException | None) -> None:
-        """Does nothing: others find out that this process has ended."""
+        """Does nothing, because the other members detect that this process has ended."""
 
     def close(self) -> None:
-        """Gives others what this node holds, and says good-bye."""
+        """Hands this node's ring values over to other members, and announces its departure."""
         if not self._is_over:
             self.ring.leave()
             self._do(self._gossip.leave(time.monotonic_ns()))

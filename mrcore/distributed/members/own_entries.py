@@ -1,7 +1,6 @@
-"""What a worker says in the ring about what it has, and how that stays there as long as it is true.
+"""Keeps a worker's own values published in the ring.
 
-An entry is written again when something in it changes, when there is another ring, and now and then, because entries
-end by themselves.
+An entry is rewritten when one of its values changes, when the ring is replaced, and periodically before it expires.
 """
 
 from __future__ import annotations
@@ -22,31 +21,31 @@ if TYPE_CHECKING:
 
 WRITE_S = 1.0
 WRITES = 100
-"""Entries that a worker writes at a time. Each costs some milliseconds, of three workers together."""
+"""The maximum number of entries written per round. Each costs a few milliseconds, spread over three workers."""
 RENEW_S = 600.0
 KEPT_S = 1800
 
 
 class OwnEntries:
-    """See the module. All calls are made on the thread of the loop.
+    """The values that this worker publishes in ring entries. Used only on the event loop thread.
 
     Args:
-        node: of this worker.
-        name: of this worker.
+        node: this worker's membership node.
+        name: this worker's name.
     """
 
     def __init__(self, node: MemberNode, name: str) -> None:
         self._node = node
         self._replica = Replica(time.time_ns() // 1_000_000, name)
         self._values: dict[str, dict[int, tuple[Atom, ...]]] = {}  # by entry and key
-        self._written: dict[str, Holders] = {}  # by entry, what this worker has said in it
-        self._new: dict[str, None] = {}  # entries in which the ring has to hear something
+        self._written: dict[str, Holders] = {}  # the state that this worker last published in each entry
+        self._new: dict[str, None] = {}  # entries that need to be published
         self._ring = 0
         self._next_write = 0.0
         self._next_renewal = 0.0
 
     def put(self, entry: str, key: int, value: tuple[Atom, ...]) -> None:
-        """Has a value of this worker under a key of an entry, in the place of an earlier one."""
+        """Sets this worker's value for a key of an entry, replacing any earlier one."""
         self._values.setdefault(entry, {})[key] = value
         self._new[entry] = None
 
@@ -55,22 +54,22 @@ class OwnEntries:
         return self._values.get(entry, {}).get(key)
 
     def drop(self, entry: str, key: int) -> None:
-        """Takes a value away, if there is one."""
+        """Removes this worker's value for a key, if there is one."""
         if self._values.get(entry, {}).pop(key, None) is not None:
             self._new[entry] = None
 
-    def forget(self, start: str) -> None:
-        """Says nothing more in entries whose names begin in some way. They end by themselves."""
-        for some in (self._values, self._written, self._new):
-            for entry in [entry for entry in some if entry.startswith(start)]:
-                del some[entry]
+    def forget(self, prefix: str) -> None:
+        """Stops renewing the entries whose names start with the given prefix, so that they expire."""
+        for table in (self._values, self._written, self._new):
+            for entry in [entry for entry in table if entry.startswith(prefix)]:
+                del table[entry]
 
     def look_after(self, *, is_wanted: bool) -> None:
-        """Writes what the ring has to hear, if anybody reads it now. It may be called several times a second."""
+        """Publishes changed and expiring entries if ``is_wanted``. It may be called several times a second."""
         now = time.monotonic()
         ring = self._node.ring
         if not is_wanted or not ring.number or ring.is_joining:
-            self._ring = 0  # by the next time, entries may have ended
+            self._ring = 0  # republish everything next time, because entries may have expired
             return
         if self._ring != ring.number or now >= self._next_renewal:
             self._ring = ring.number
@@ -85,14 +84,14 @@ class OwnEntries:
             ring.write(place_of(entry.encode()), state, lambda end: None)
 
     def _state_of(self, entry: str) -> Holders:
-        """Returns all that this worker has to say in an entry."""
+        """Updates this worker's CRDT state for an entry to match its current values, and returns it."""
         state = self._written.setdefault(entry, ORMap(ORSet()))
         values = self._values.get(entry, {})
-        said = state.value()
-        for key in [key for key in said if key not in values]:
+        published = state.value()
+        for key in [key for key in published if key not in values]:
             state.remove(key)
         for key, value in values.items():
-            if said.get(key) != {value}:
+            if published.get(key) != {value}:
                 state.remove(key)
                 state.update(key, ORSet.add, self._replica, value)
         return state

@@ -1,7 +1,7 @@
-"""This process in the ring of its cluster: as a member that holds values, or as a guest that only asks.
+"""This process's access to the cluster's Chord ring, as a member that stores values or as a client.
 
-:mod:`mrcore.cluster.chord` decides what to say. This module delivers that, keeps the time, and tells those who have
-asked what came of it. The table of all members comes from the gossip, so most questions go to the right one at once.
+:mod:`mrcore.cluster.chord` implements the protocol. This module sends its messages, runs its timers, and passes results
+to callbacks. Gossip supplies the full member table, so most requests reach their owner in one hop.
 """
 
 from __future__ import annotations
@@ -40,31 +40,31 @@ if TYPE_CHECKING:
 
 CONFIG = ChordConfig()
 COPIES = 3
-"""Hosts that have each value: two of them may die at the same time."""
+"""The number of hosts that store each value, so that two may fail at the same time."""
 MONITOR_S = 30.0
-"""How often a member looks for itself from elsewhere."""
+"""How often a member looks up its own position through other members, to detect a broken ring."""
 _RING = struct.Struct("<Q")
 End = EndLookup | EndRead | EndVisit | EndWrite
 E = TypeVar("E", EndLookup, EndRead, EndVisit, EndWrite)
 
-_is_known = functools.lru_cache(4096)(is_true)  # the same members are named again and again
+_is_known = functools.lru_cache(4096)(is_true)  # messages name the same members repeatedly
 
 
 class Ring:
-    """See the module. All calls are made on the thread of the loop.
+    """Drives this process's Chord node. Used only on the event loop thread.
 
     Args:
-        me: who this process is, in a life that no ring has seen.
-        say: sends a body to some addresses.
-        announce: is told the contact of this process each time that it has joined a ring or left it.
-        rng: for numbers that others must not guess.
-        note: takes lines for the log.
+        me: this process's contact, with an incarnation that no ring has seen.
+        say: sends a message body to a member's addresses.
+        announce: called with this process's contact whenever it joins or leaves a ring.
+        rng: generates numbers that peers must not be able to guess.
+        note: writes a line to the log.
 
     Attributes:
-        me: who it is, or will be when it joins.
-        number: of the ring; 0: there is none.
-        node: what this process says there.
-        is_joining: whether it waits to become a member.
+        me: the contact under which this process is in the ring, or will join it.
+        number: the ring's id, or 0 if there is no ring.
+        node: the Chord state machine.
+        is_joining: whether a join is in progress.
     """
 
     def __init__(
@@ -97,10 +97,10 @@ class Ring:
     # ---- membership ---------------------------------------------------------------------------------
 
     def learn(self, number: int, members: Sequence[Member]) -> None:
-        """Takes the table of all members of a ring."""
+        """Updates the routing table from the full list of members, if ``number`` is the current ring."""
         if number == self.number and members != self._members:
             self._members = tuple(members)
-            self.node.routes.learn(one for one in members if one != self.node.me)
+            self.node.routes.learn(member for member in members if member != self.node.me)
 
     @property
     def is_member(self) -> bool:
@@ -108,16 +108,19 @@ class Ring:
         return bool(self.node.successors)
 
     def visit(self, number: int) -> None:
-        """Asks the members of a ring from now on, without being one."""
+        """Directs requests to the given ring from now on, without joining it."""
         if number != self.number and not self.is_joining:
             self._begin(number)
 
-    def found(self, number: int, first: Sequence[Member]) -> None:
-        """Makes a new ring with others, who are told the same; not if they know this process in an earlier life."""
-        if (number != self.number or not self.is_member) and self.me.member in first and not self._is_used:
+    def found(self, number: int, founders: Sequence[Member]) -> None:
+        """Creates a ring with the other founding members, who all receive the same list.
+
+        Does nothing if the list has an earlier incarnation of this process.
+        """
+        if (number != self.number or not self.is_member) and self.me.member in founders and not self._is_used:
             self._begin(number)
             self._is_used = True
-            self._do(self.node.start(first))
+            self._do(self.node.start(founders))
 
     def join(self, number: int, contacts: Iterable[Member]) -> None:
         """Joins a ring, unless this process is a member of it."""
@@ -125,28 +128,31 @@ class Ring:
             self.join_anew(number, contacts)
 
     def join_anew(self, number: int, contacts: Iterable[Member]) -> None:
-        """Joins a ring at another place than before."""
+        """Joins a ring at a new position."""
         self._begin(number)
         self._is_used = True
         self.is_joining = True
         self._do(self.node.join(contacts))
 
     def leave(self) -> None:
-        """Leaves the ring, and gives others what this process holds."""
+        """Hands this process's values over to other members, and leaves the ring."""
         if self.is_member:
             self._do(self.node.hand_over())
             self._do(self.node.leave())
             self._begin(0)
 
     def _begin(self, number: int) -> None:
-        """Takes the next life if this one was used, so that nobody takes this process for what it was before."""
+        """Replaces the Chord node with a fresh one for the given ring, keeping the stored values.
+
+        If the current incarnation was in a ring, takes the next one, so that peers cannot confuse the two.
+        """
         self.close()
         self.number = number
         self._members = ()
         if self._is_used:
             self.me = self.me._replace(life=self.me.life + 1)
             self._is_used = False
-            self._announce(self.me)  # or the next ring would be made with who it was
+            self._announce(self.me)  # otherwise the next ring would be created with the old incarnation
         values = self.node.values
         self.node = self._new_node()
         self._timers = []
@@ -154,43 +160,46 @@ class Ring:
             self.node.keep(place, state)
 
     def close(self) -> None:
-        """Answers all questions that are open: nobody will any more."""
-        for one in list(self._asked):
-            self._tell(EndLookup(one, 0, None))
+        """Completes all pending requests with an empty result, because their replies will never arrive."""
+        for request_id in list(self._asked):
+            self._tell(EndLookup(request_id, 0, None))
 
-    # ---- questions ------------------------------------------------------------------------------------
+    # ---- requests ------------------------------------------------------------------------------------
 
     def look_up(self, place: int, then: Callable[[EndLookup], None]) -> None:
-        """Finds who has a place."""
+        """Finds the member that owns a ring position, and passes the result to ``then``."""
         self._do(self.node.look_up(place, self._expect(EndLookup, then)))
 
     def survey(self, then: Callable[[EndVisit], None]) -> int:
-        """Asks all members for their neighbours; returns how many these are. Each of them makes one call."""
+        """Asks every member for its neighbours, and calls ``then`` once for each. Returns the number of members."""
         for member in self._members:
-            nothing = functools.partial(EndVisit, member=member, predecessor=None)
-            self._do(self.node.visit(member, self._expect(EndVisit, then, nothing)))
+            empty_result = functools.partial(EndVisit, member=member, predecessor=None)
+            self._do(self.node.visit(member, self._expect(EndVisit, then, empty_result)))
         return len(self._members)
 
     def read(self, place: int, then: Callable[[EndRead], None]) -> None:
-        """Reads the value at a place."""
+        """Reads the value at a ring position, and passes the result to ``then``."""
         number = self._expect(EndRead, then, lambda number: EndRead(number, place, None, 0))
         self._do(self.node.read(place, number))
 
     def write(self, place: int, state: bytes, then: Callable[[EndWrite], None]) -> None:
-        """Joins a state to the value at a place."""
+        """Merges a state into the value at a ring position, and passes the result to ``then``."""
         number = self._expect(EndWrite, then, lambda number: EndWrite(number, place, 0))
         self._do(self.node.write(place, state, number))
 
-    def _expect(self, kind: type[E], then: Callable[[E], None], nothing: Callable[[int], E] | None = None) -> int:
-        """Keeps in mind who has asked; ``nothing`` is the answer if the ring is left before there is one."""
+    def _expect(self, kind: type[E], then: Callable[[E], None], empty_result: Callable[[int], E] | None = None) -> int:
+        """Registers the callback for a request, and returns the request's id.
+
+        ``empty_result`` builds the result to deliver if this process leaves the ring before the reply arrives.
+        """
         self._count += 1
         number = self._count
 
-        def tell(end: End) -> None:
-            if isinstance(end, kind):
-                then(end)
-            elif nothing is not None:
-                then(nothing(number))
+        def tell(result: End) -> None:
+            if isinstance(result, kind):
+                then(result)
+            elif empty_result is not None:
+                then(empty_result(number))
 
         self._asked[number] = tell
         return number
@@ -198,25 +207,25 @@ class Ring:
     # ---- messages and time ------------------------------------------------------------------------------
 
     def hear(self, body: bytes) -> None:
-        """Takes what another member says. What is about another ring, or from nobody real, counts for nothing.
+        """Handles a ring message from another member. Messages for another ring are ignored.
 
         Raises:
-            ProtocolError: it is no message.
+            ProtocolError: the message is malformed, or names a member whose position does not match its name.
         """
         (number,) = _RING.unpack_from(body)
         message = messages.decode(body[_RING.size :])
-        if not all(_is_known(one) for one in messages.members_in(message) if one.name):
+        if not all(_is_known(member) for member in messages.members_in(message) if member.name):
             raise ProtocolError("a ring message names a member at the wrong position")
         if number == self.number:
             self._do(self.node.handle_message(message))
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until :meth:`look_after` has something to do; None: nothing is."""
+        """The number of seconds until the next timer fires, or None if there is none."""
         return max(0.0, (self._timers[0][0] - time.monotonic_ns()) / 1e9) if self._timers else None
 
     def look_after(self, now_ns: int) -> None:
-        """Does what is due."""
+        """Fires the due timers, and periodically drops expired entries and checks this member's position."""
         while self._timers and self._timers[0][0] <= now_ns:
             _, _, kind, number, node = heapq.heappop(self._timers)
             if node is self.node:
@@ -227,21 +236,22 @@ class Ring:
             self._look_for_myself()
 
     def _look_for_myself(self) -> None:
-        """Asks others who has the place of this process. If they find another one, the ring is broken."""
-        others = [one for one in self._members if one != self.node.me]
+        """Looks up this member's position through two others, and rejoins if they find a different owner."""
+        others = [member for member in self._members if member != self.node.me]
         if len(others) < 2:
             return
         node = self.node
         contacts = self._rng.sample(others, 2)
 
-        def hear(end: EndLookup) -> None:
-            if node is self.node and self.is_member and end.owner not in (None, node.me):
+        def hear(result: EndLookup) -> None:
+            if node is self.node and self.is_member and result.owner not in (None, node.me):
                 self._note("this worker dropped out of the ring, and is rejoining it")
                 self.join_anew(self.number, contacts)
 
         self._do(node.look_up(node.me.id, self._expect(EndLookup, hear), contacts))
 
     def _do(self, actions: Sequence[Action]) -> None:
+        """Executes the Chord node's actions: sends messages, sets timers, and delivers results."""
         node = self.node
         for action in actions:
             match action:
@@ -258,6 +268,6 @@ class Ring:
                 case EndLookup() | EndRead() | EndVisit() | EndWrite():
                     self._tell(action)
 
-    def _tell(self, end: End) -> None:
-        if (tell := self._asked.pop(end.number, None)) is not None:
-            tell(end)
+    def _tell(self, result: End) -> None:
+        if (callback := self._asked.pop(result.number, None)) is not None:
+            callback(result)

@@ -1,4 +1,4 @@
-"""A worker among the members of its cluster. Without a coordinator, it tells the ring what it has, and asks it."""
+"""A worker's part in cluster membership. While the coordinator is down, it finds outputs through the ring."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from mrcore.transfer.segment_server import SegmentServer
 
 SEEK_S = 1.0
-"""How often the ring is asked while the coordinator is away. It is asked for a few entries, and each is one message."""
+"""The interval between ring lookups while the coordinator is down. A round reads a few entries, one message each."""
 
 
 class Seeker(Protocol):
@@ -29,11 +29,13 @@ class Seeker(Protocol):
 
 
 class WorkerMember:
-    """See the module. The arguments are those of :class:`mrcore.distributed.members.node.MemberNode`.
+    """A worker's membership node, with the location services that use its ring.
+
+    The arguments are those of :class:`mrcore.distributed.members.node.MemberNode`.
 
     Attributes:
-        locations: of outputs.
-        parts: of datasets.
+        locations: publishes and finds task outputs.
+        parts: publishes and finds dataset parts.
     """
 
     def __init__(self, loop: EventLoop, me: Self, ports: Sequence[SegmentServer], note: Callable[[str], None]) -> None:
@@ -44,7 +46,7 @@ class WorkerMember:
 
     @classmethod
     def make(cls, loop: EventLoop, me: Self, port: SegmentServer, note: Callable[[str], None]) -> WorkerMember | None:
-        """Returns a new one; None if others could not name this worker, which then goes on without them."""
+        """Creates a member, or returns None if the worker's address is too long and it must run without gossip."""
         try:
             return cls(loop, me, (port,), note)
         except UsageError as error:
@@ -52,7 +54,7 @@ class WorkerMember:
             return None
 
     def look_after(self, jobs: Iterable[Seeker], *, has_coordinator: bool) -> None:
-        """Does what is due."""
+        """Publishes due locations and, while the coordinator is down, looks up the outputs that jobs wait for."""
         self.locations.look_after(has_coordinator=has_coordinator)
         self.parts.look_after()
         now = time.monotonic()
