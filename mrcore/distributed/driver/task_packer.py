@@ -136,11 +136,12 @@ class TaskPacker:
             (name_of_bytes(self.unwritten), len(self.unwritten)) if self.unwritten else None,
         )
         context_blob, context_path = self._write(encode_context(context))
-        tasks = [
-            SentTask((context_blob.name, context_blob.size), encoded, *merged, self._hedge)
-            for spec, encoded in zip(specs, encoded_specs, strict=True)
-            for merged in [(None, 0) if spec.keys == NO_KEYS else (runs, run_count)]
-        ]
+        tasks: list[SentTask] = []
+        for spec, encoded in zip(specs, encoded_specs, strict=True):
+            if spec.keys == NO_KEYS:
+                tasks.append(SentTask((context_blob.name, context_blob.size), encoded, None, 0, self._hedge))
+            else:
+                tasks.append(SentTask((context_blob.name, context_blob.size), encoded, runs, run_count, self._hedge))
         tasks_blob, tasks_path = self._write(encode_tasks(tasks))
         paths = {context_blob.name: context_path, tasks_blob.name: tasks_path}
         paths |= {blob.name: path for path, blob in self._blobs.items()}

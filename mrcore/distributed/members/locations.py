@@ -89,13 +89,13 @@ class Locations:
             self._asked[entry] = now + pause_s, min(PAUSES_S[1], 2 * pause_s)
             self._open += 1
 
-            def tell(result: EndRead, entry_tasks: list[int] = entry_tasks, entry: str = entry) -> None:
+            def on_read(result: EndRead, entry_tasks: list[int] = entry_tasks, entry: str = entry) -> None:
                 self._open -= 1
                 if result.state is not None and (files := _files(result.state, job, stage, entry_tasks)):
                     self._asked.pop(entry, None)
                     then(files)
 
-            self._node.ring.read(_place_of(entry), tell)
+            self._node.ring.read(_place_of(entry), on_read)
 
 
 def entry_of(job: str, stage: int, task: int) -> str:

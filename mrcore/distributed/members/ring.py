@@ -195,13 +195,13 @@ class Ring:
         self._count += 1
         number = self._count
 
-        def tell(result: End) -> None:
+        def deliver(result: End) -> None:
             if isinstance(result, kind):
                 then(result)
             elif empty_result is not None:
                 then(empty_result(number))
 
-        self._asked[number] = tell
+        self._asked[number] = deliver
         return number
 
     # ---- messages and time ------------------------------------------------------------------------------
@@ -243,12 +243,12 @@ class Ring:
         node = self.node
         contacts = self._rng.sample(others, 2)
 
-        def hear(result: EndLookup) -> None:
+        def on_result(result: EndLookup) -> None:
             if node is self.node and self.is_member and result.owner not in (None, node.me):
                 self._note("this worker dropped out of the ring, and is rejoining it")
                 self.join_anew(self.number, contacts)
 
-        self._do(node.look_up(node.me.id, self._expect(EndLookup, hear), contacts))
+        self._do(node.look_up(node.me.id, self._expect(EndLookup, on_result), contacts))
 
     def _do(self, actions: Sequence[Action]) -> None:
         """Executes the Chord node's actions: sends messages, sets timers, and delivers results."""
