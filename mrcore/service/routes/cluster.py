@@ -1,4 +1,4 @@
-"""Where jobs run: the cluster, or else the machine of the service."""
+"""Routes that describe the cluster and the service's machine."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from mrcore.service.times import time_text
 async def show_cluster(call: Call) -> Cluster:
     """Shows the machine of the service, and its cluster if it has one.
 
-    If the coordinator does not answer, the problem ``cluster_unreachable`` comes within seconds.
+    If the coordinator does not respond, the request fails within seconds with the problem ``cluster_unreachable``.
     """
     service = call.service
     machine = await machine_of(service)
@@ -24,8 +24,8 @@ async def list_workers(call: Call) -> WorkerList:
     """Lists the workers of the cluster."""
     if not call.service.settings.cluster:
         return WorkerList(time_text(), [])
-    look = await call.service.cluster.look()
-    return WorkerList(time_text(look.at), workers_of(look))
+    snapshot = await call.service.cluster.look()
+    return WorkerList(time_text(snapshot.at), workers_of(snapshot))
 
 
 OPERATIONS = (

@@ -1,4 +1,4 @@
-"""What the service says of itself: health, version, metrics, and its OpenAPI document."""
+"""Routes about the service itself: health, version, metrics, and its OpenAPI document."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ from mrcore.service.stream_reading import metrics_of
 from mrcore.telemetry.metrics import CONTENT_TYPE, Metric, exposition
 from mrcore.version import __version__
 
-CLUSTER_S = 5.0  # Prometheus gives up after ten
+CLUSTER_S = 5.0  # Prometheus times out after 10 s
 
 
 class Health(msgspec.Struct):
-    """Always ``ok``: all else is an error."""
+    """The status of a healthy service, always ``ok``. An unhealthy service responds with an error."""
 
     status: str = "ok"
 
@@ -63,14 +63,14 @@ async def show_metrics(call: Call) -> Response:
     metrics = [jobs, *service.meters.metrics(), *streams, service.requests]
     cluster = b""
     if service.settings.cluster:
-        with contextlib.suppress(Refusal):  # the service's own metrics matter most when the cluster is away
+        with contextlib.suppress(Refusal):  # the service's own metrics matter most when the cluster is down
             cluster = await service.commands.text("cluster", "metrics", *service.settings.cluster, seconds=CLUSTER_S)
         metrics.append(Metric("mrcore_cluster_up", "1 if the coordinator has answered.").set(int(bool(cluster))))
     return Response(exposition(metrics) + cluster, media_type=CONTENT_TYPE)
 
 
 async def show_document(call: Call) -> Response:
-    """Sends this document."""
+    """Sends the OpenAPI document."""
     return Response(call.service.document, media_type=JSON)
 
 

@@ -1,4 +1,4 @@
-"""Jobs as a whole: submit, list, show, cancel, resume, delete; and the blobs and verbs that a submission names."""
+"""Routes to submit, list, show, cancel, resume and delete jobs, upload bundles, and list verbs."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class VerbOption(msgspec.Struct):
     """An option. Its ``kind`` is ``switch``, ``value``, ``list``, ``path``, or ``paths`` for a list of paths.
 
     Attributes:
-        choices: all of its values; empty: any.
+        choices: the allowed values, or empty to allow any.
         is_usual: a form should always have a field for it.
         is_required: a submission must have it, or else the option that ``unless`` names.
     """
@@ -48,15 +48,15 @@ class VerbOption(msgspec.Struct):
 
 
 class Verbs(msgspec.Struct):
-    """What can be submitted here.
+    """The verbs, options and locations that this service accepts in submissions.
 
     Attributes:
-        verbs: the options of each.
-        stream_verbs: the same for streams.
-        roots: folders and URL prefixes in which jobs may read and write, and the brokers or topics, databases or
+        verbs: the options of each job verb.
+        stream_verbs: the options of each stream verb.
+        roots: directories and URL prefixes in which jobs may read and write, and the brokers or topics, databases or
             tables, and schema registries (``registry+URL``) that they may use.
         takes_bundles: whether a submitter may send code, and so use the verbs ``score``, ``rewrite`` and ``streaming``.
-        fields: those of a submission that each verb takes, such as ``output`` and ``reducers``.
+        fields: the submission fields that each verb accepts, such as ``output`` and ``reducers``.
     """
 
     verbs: dict[str, list[VerbOption]]
@@ -78,8 +78,8 @@ async def submit_job(call: Call, body: Submission) -> Job:
 
 async def list_jobs(call: Call, query: JobFilter) -> JobPage:
     """Lists jobs, the newest first."""
-    wanted = msgspec.structs.replace(query, owner=call.who.name) if query.owner == "me" else query
-    page = await call.service.database.read(lambda db: find_jobs(db, wanted))
+    job_filter = msgspec.structs.replace(query, owner=call.who.name) if query.owner == "me" else query
+    page = await call.service.database.read(lambda db: find_jobs(db, job_filter))
     page.jobs = [call.service.watch.now(job) for job in page.jobs]
     return page
 
@@ -123,11 +123,14 @@ async def add_blob(call: Call) -> Blob:
 
 
 async def list_verbs(call: Call) -> Verbs:
-    """Lists the verbs and options that a submission may have, and the folders that it may name."""
+    """Lists the verbs, options and directories that a submission may use."""
     settings = call.service.settings
     verbs, streams = [
-        {verb: [_described(name, one) for name, one in options.items()] for verb, options in its.items()}
-        for its in (settings.grammar.verbs, settings.grammar.streams)
+        {
+            verb: [_described(name, option) for name, option in options.items()]
+            for verb, options in options_by_verb.items()
+        }
+        for options_by_verb in (settings.grammar.verbs, settings.grammar.streams)
     ]
     has_jobs_dir = bool(settings.jobs_dir)
     has_cluster = bool(settings.cluster)

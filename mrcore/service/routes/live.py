@@ -23,10 +23,10 @@ PAUSE_S = 0.05
 
 
 class Listening(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """What to hear of.
+    """Which events to receive.
 
     Attributes:
-        jobs: their IDs, separated by commas; by default, all.
+        jobs: comma-separated job IDs; by default, all jobs.
         poll: end after the first events, for proxies that buffer responses.
     """
 
@@ -37,43 +37,45 @@ class Listening(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 async def listen(call: Call, query: Listening) -> Response:
     """Sends an event whenever a job changes.
 
-    ``job`` has a Job, and ``deleted`` an ``id``. ``reset`` says that changes may be missing: the client must reload its
-    state. It comes first if there is no ``Last-Event-ID``, or one that is too old; the named jobs follow it. A listener
-    that is slow gets only the newest state of each job.
+    A ``job`` event carries a Job, and a ``deleted`` event an ``id``. ``reset`` means that changes may have been missed,
+    so the client must reload its state. It is sent first if ``Last-Event-ID`` is absent or too old, followed by the
+    requested jobs. A slow listener gets only the newest state of each job.
     """
     if call.service.listeners >= LISTENERS_MAX:
         raise Refusal(429, "rate", f"already {LISTENERS_MAX} listeners: try again later", {"Retry-After": "10"})
-    jobs = [one for one in query.jobs.split(",") if one]
+    jobs = [job_id for job_id in query.jobs.split(",") if job_id]
     events = _counted(call, jobs, polls=query.poll or call.request.method == "HEAD")
     return StreamingResponse(events, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})
 
 
 async def _counted(call: Call, jobs: list[str], *, polls: bool) -> AsyncIterator[bytes]:
+    """Yields events and keep-alives until the service stops or the caller's credentials become invalid."""
     service = call.service
     changes = call.service.changes
     number = changes.number_of(call.request.headers.get("last-event-id", ""))
-    sent = time.monotonic()
+    last_sent_s = time.monotonic()
     service.listeners += 1
     try:
         yield b"retry: 1000\n\n"
         while not changes.is_closed and service.gate.caller_of(call.request) is not None:
-            found = None if number is None else changes.since(number, jobs)
-            found = _anew(call, jobs) if found is None else found
+            frames = None if number is None else changes.since(number, jobs)
+            frames = _anew(call, jobs) if frames is None else frames
             number = changes.number
-            if found or time.monotonic() >= sent + KEEP_ALIVE_S:
-                yield found or b": keep-alive\n\n"
-                sent = time.monotonic()
+            if frames or time.monotonic() >= last_sent_s + KEEP_ALIVE_S:
+                yield frames or b": keep-alive\n\n"
+                last_sent_s = time.monotonic()
                 if polls:
                     return
-            await asyncio.sleep(PAUSE_S)  # what changes meanwhile goes together
-            await changes.wait(number, sent + KEEP_ALIVE_S - time.monotonic())
-    except (Refusal, OSError):  # the database or the disk has failed; the listener comes again, and hears why
+            await asyncio.sleep(PAUSE_S)  # batch the changes of this interval
+            await changes.wait(number, last_sent_s + KEEP_ALIVE_S - time.monotonic())
+    except (Refusal, OSError):  # database or disk failure; the client gets the error when it reconnects
         return
     finally:
         service.listeners -= 1
 
 
 def _anew(call: Call, jobs: list[str]) -> bytes:
+    """Returns a ``reset`` event, followed by the current state of each given job."""
     changes = call.service.changes
     frames = [changes.frame("reset", {})]
     for identity in jobs:

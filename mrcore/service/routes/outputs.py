@@ -37,13 +37,13 @@ class _Manifest(msgspec.Struct):
 
 
 class LogChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Which log; by default, all that ``mrcore jobs logs`` prints.
+    """Which log to send; by default, everything that ``mrcore jobs logs`` prints.
 
     Attributes:
-        worker: its log as it grows, for following it with ``Range``. ``driver`` has the job's standard error.
+        worker: this worker's log, which can be followed with ``Range``. ``driver`` selects the job's standard error.
         attempt: the log of this attempt, such as ``p0.0.17.2``; at most the last 8 MiB.
-        task: what the attempts of a task printed, such as ``map/3``.
-        failed: only of attempts that failed or were lost.
+        task: the output of all attempts of this task, such as ``map/3``.
+        failed: include only attempts that failed or were lost.
     """
 
     worker: _Name | None = None
@@ -53,7 +53,7 @@ class LogChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class TraceChoice(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The form of a trace. Perfetto opens Chrome's JSON and its own protobuf, and OTLP is for collectors."""
+    """The format of a trace. Perfetto opens Chrome's JSON and its own protobuf, and OTLP is for collectors."""
 
     format: Literal["chrome", "perfetto", "otlp"] = "chrome"
 
@@ -67,17 +67,18 @@ async def read_output(call: Call) -> Response:
     """Sends a file of a job's output: a part, or its ``_manifest.json``."""
     (record, output) = _output(call)
     name = call.path["file"]
-    part = next((one for one in output.parts if one.file == name), None)
+    part = next((candidate for candidate in output.parts if candidate.file == name), None)
     if part is None and not (output.has_manifest and name in BESIDE_PARTS):
         raise Refusal(404, "no_part", f"no file {name[:200]} in the output of job {record.id}: list its output")
     fd = _open(call, record, output.path, name if output.has_manifest else "")
-    found = os.fstat(fd)
-    is_known = part is not None and part.xxh3 and part.xxh3.isalnum() and part.bytes == found.st_size
-    tag = f"xxh3:{part.xxh3}" if part and is_known else f"{found.st_ino:x}-{found.st_mtime_ns:x}-{found.st_size:x}"
+    stat = os.fstat(fd)
+    has_checksum = part is not None and part.xxh3 and part.xxh3.isalnum() and part.bytes == stat.st_size
+    tag = f"xxh3:{part.xxh3}" if part and has_checksum else f"{stat.st_ino:x}-{stat.st_mtime_ns:x}-{stat.st_size:x}"
     return file_response(call.request, Served(fd, BYTES, tag, os.path.basename(name)))
 
 
 def _output(call: Call) -> tuple[StoredJob, Output]:
+    """Returns the requested job's record and output listing. Raises Refusal if the output cannot be served."""
     job = call.service.jobs.detail(call.path["id"])
     record = record_of(call)
     if job.state != "succeeded":
@@ -88,8 +89,8 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
     if server_kind(path):
         raise Refusal(409, "in_store", f"the output is in a topic or a database: {path}: read it there")
     if path is not None and is_url(path):
-        how = "read it there with your own credentials, or submit a job that reads it"
-        raise Refusal(409, "in_store", f"the output is in a store: {path}: {how}")
+        remedy = "read it there with your own credentials, or submit a job that reads it"
+        raise Refusal(409, "in_store", f"the output is in a store: {path}: {remedy}")
     is_folder = path is not None and os.path.isdir(call.service.lines.allowed.resolve(path))
     with open(_open(call, record, path, MANIFEST if is_folder else ""), "rb") as file:
         if not is_folder:
@@ -97,23 +98,26 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
         try:
             parts = msgspec.json.decode(file.read(MANIFEST_BYTES_MAX), type=_Manifest).parts
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-            raise Refusal(410, "output_gone", f"damaged: {path}/{MANIFEST}: {error}: run the job again") from error
+            raise Refusal(
+                410, "output_gone", f"the manifest is damaged: {path}/{MANIFEST}: {error}: run the job again"
+            ) from error
     is_listed = _is_inside if job.verb in call.service.settings.grammar.corpus_verbs else _is_part
-    return record, Output(path, [one for one in parts if is_listed(one.file)], has_manifest=True)
+    return record, Output(path, [part for part in parts if is_listed(part.file)], has_manifest=True)
 
 
 def _is_inside(name: str) -> bool:
-    """Whether a path stays in the output. The files of a corpus have the names of its inputs."""
+    """Returns whether a path stays inside the output. Used for corpus jobs, which name files after their inputs."""
     return "\0" not in name and not any(word in ("", ".", "..") for word in name.split("/"))
 
 
 def _is_part(name: str) -> bool:
-    """Whether a manifest may name this. Whoever can write one must not get other files by it."""
+    """Returns whether a path names a part file. This keeps a forged manifest from exposing other files."""
     *folders, last = name.split("/")
     return last.startswith("part-") and all("=" in folder for folder in folders)
 
 
 def _open(call: Call, record: StoredJob, path: str | None, name: str) -> int:
+    """Opens an output file, or the job's captured output if ``path`` is None, and returns its descriptor."""
     try:
         if path is None:
             return record.open(RESULT.encode())
@@ -127,7 +131,7 @@ async def read_logs(call: Call, query: LogChoice) -> Response:
     """Sends what a job has printed."""
     record = record_of(call)
     if sum([query.worker is not None, query.attempt is not None, query.task is not None or query.failed]) > 1:
-        raise bad_request("several logs at once: name a worker, or an attempt, or tasks")
+        raise bad_request("cannot send several logs at once: name a worker, or an attempt, or tasks")
     if query.attempt is not None:
         fd = file_of(await _log_of_attempt(call, record, query.attempt))
     elif query.worker is not None or not record.id:
@@ -142,22 +146,23 @@ async def read_logs(call: Call, query: LogChoice) -> Response:
 
 
 async def _log_of_attempt(call: Call, record: StoredJob, attempt: str) -> bytes:
+    """Returns an attempt's range of its worker's log, followed by the notes that it emitted."""
     from mrcore.service.attempt_queries import find_rows, notes_of
 
     table = await table_of(call)
     rows, _, _ = find_rows(table, AttemptFilter(task=attempt.rpartition(".")[0], limit=1000), tasks=False)
     lines = table.tail.lines_at([table.offset[row] for row in rows])
-    row, line = next((one for one in zip(rows, lines, strict=True) if one[1].attempt == attempt), (0, None))
+    row, line = next((pair for pair in zip(rows, lines, strict=True) if pair[1].attempt == attempt), (0, None))
     if line is None:
         raise Refusal(404, "no_attempt", f"no attempt {attempt} in job {call.path['id']}: list its attempts")
     start, stop = line.log or (0, 0)
     printed = b"".join(record.read_log(line.worker, max(start, stop - ATTEMPT_LOG_BYTES_MAX), stop))
-    said = [one.text if one.kind == "printed" else f"{one.kind}: {one.text}\n" for one in notes_of(table, row)]
-    return printed + "".join(said).encode()
+    notes = [note.text if note.kind == "printed" else f"{note.kind}: {note.text}\n" for note in notes_of(table, row)]
+    return printed + "".join(notes).encode()
 
 
 async def read_trace(call: Call, query: TraceChoice) -> Response:
-    """Sends the trace of a job, as ``mrcore trace`` makes it."""
+    """Sends the trace of a job, as ``mrcore trace`` writes it."""
     record = record_of(call)
     (media_type, ending) = _TRACES[query.format]
     if not record.id:

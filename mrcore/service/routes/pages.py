@@ -19,20 +19,20 @@ from mrcore.service.refusal import Refusal
 STATIC = os.path.join(os.path.dirname(os.path.dirname(__file__)), "static")
 LOGIN = "/login"
 OPENED = ("/", "/docs", LOGIN)
-"""Paths that people open. Without a session, they get the form to sign in."""
+"""Paths that users open in a browser. Without a session, they show the sign-in form."""
 FORM_BYTES_MAX = 4096
 _TYPES = {".html": "text/html", ".js": "text/javascript", ".css": "text/css", ".svg": "image/svg+xml"}
 
 
 @functools.cache
 def _files() -> dict[str, bytes]:
-    """Returns all files by their names. So no path of a request ever reaches the file system."""
-    found = {}
-    for place, _, names in os.walk(STATIC):
+    """Loads all static files by relative path, so that request paths never reach the file system."""
+    files = {}
+    for directory, _, names in os.walk(STATIC):
         for name in names:
-            with open(os.path.join(place, name), "rb") as file:
-                found[os.path.relpath(file.name, STATIC)] = file.read()
-    return found
+            with open(os.path.join(directory, name), "rb") as file:
+                files[os.path.relpath(file.name, STATIC)] = file.read()
+    return files
 
 
 def _file(call: Call, name: str) -> Response:
@@ -46,10 +46,13 @@ def _file(call: Call, name: str) -> Response:
 
 
 def sign_in_page(error: str) -> Response:
-    """Returns the form. No other file is served before login, so its style is inline, and the policy has its hash."""
+    """Returns the sign-in form with status 401.
+
+    No other file is served before sign-in, so the style is inline, and the Content-Security-Policy lists its hash.
+    """
     page = _files()["login.html"].decode()
-    styles = [hashlib.sha256(one.encode()).digest() for one in re.findall(r"<style>(.*?)</style>", page, re.DOTALL)]
-    hashes = " ".join([f"'sha256-{base64.b64encode(one).decode()}'" for one in styles])
+    styles = [hashlib.sha256(style.encode()).digest() for style in re.findall(r"<style>(.*?)</style>", page, re.DOTALL)]
+    hashes = " ".join([f"'sha256-{base64.b64encode(digest).decode()}'" for digest in styles])
     policy = f"default-src 'self'; style-src {hashes}; base-uri 'none'; form-action 'self'; frame-ancestors 'self'"
     headers = {"Content-Security-Policy": policy, "WWW-Authenticate": "Bearer"}
     return HTMLResponse(page.replace("<!-- error -->", html.escape(error)), 401, headers)
@@ -71,25 +74,26 @@ async def read_static(call: Call) -> Response:
 
 
 async def sign_in(call: Call) -> Response:
-    """Gives a cookie for a code in the query, or for a token or a code in a form."""
+    """Starts a session, given a one-time code in the query, or a token or code in a form."""
     service = call.service
     request = call.request
     address = call.who.address
     if request.method == "POST":
         secret = parse_qs((await call.body(FORM_BYTES_MAX)).decode(errors="replace")).get("token", [""])[0].strip()
-        who = service.access.by_token(secret, address) or service.access.by_code(secret, address)
-    else:  # never a token, which would stay in the history of the browser
+        caller = service.access.by_token(secret, address) or service.access.by_code(secret, address)
+    else:  # never accept a token in the URL, which the browser's history would keep
         secret = request.query_params.get("code", "") if request.method == "GET" else ""
-        who = service.access.by_code(secret, address)
+        caller = service.access.by_code(secret, address)
     if not secret:
         return sign_in_page("")
-    if who is None:
+    if caller is None:
         if (refusal := service.gate.refuse_unauthenticated(request, has_tried=True)).problem.status != 401:
             raise refusal
         return sign_in_page("That token or link is not valid. A link works once, within ten minutes.")
-    # After a redirect, a browser would not send a strict cookie if the link was on another site.
+    # Use a meta refresh: after a redirect, a browser would withhold a SameSite=Strict cookie if the link was on another
+    # site.
     page = '<!doctype html><html lang="en"><title>mrcore</title><meta http-equiv="refresh" content="0; url=./">'
-    cookie = _cookie(call, await service.access.begin_session(who), SESSION_S)
+    cookie = _cookie(call, await service.access.begin_session(caller), SESSION_S)
     return HTMLResponse(f'{page}<a href="./">Continue</a>', headers={"Set-Cookie": cookie})
 
 
@@ -100,7 +104,10 @@ async def sign_out(call: Call) -> None:
 
 
 def _cookie(call: Call, value: str, seconds: int) -> str:
-    """Returns the header. It has no Path: the browser then takes the folder of this request, behind a proxy too."""
+    """Returns the ``Set-Cookie`` value for the session cookie.
+
+    It has no Path, so the browser uses the directory of this request, which also works behind a proxy.
+    """
     secure = "; Secure" if call.service.settings.is_secure else ""
     return f"{call.service.gate.cookie}={value}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}"
 

@@ -1,4 +1,4 @@
-"""Streams: list, show, start, stop, drain and forget them, and read their logs."""
+"""Routes to list, show, start, stop, drain and delete streams, and to read their logs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Stopping(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class LogEnd(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How many ``bytes`` of the end of a log."""
+    """How many ``bytes`` to send from the end of a log."""
 
     bytes: Annotated[int, msgspec.Meta(ge=1, le=LOG_KEPT_BYTES)] = 1 << 16
 
@@ -51,7 +51,7 @@ async def show_stream(call: Call) -> StreamDetail:
 
 
 async def show_stream_log(call: Call, query: LogEnd) -> Response:
-    """Sends the end of what a stream has printed. It is empty for one that the service has not started."""
+    """Sends the end of a stream's log. It is empty if the service did not start the stream."""
     stream = await call.service.streams.detail(call.path["id"])
     return Response(await asyncio.to_thread(StreamFolder(stream.id).log_end, query.bytes), media_type=TEXT)
 

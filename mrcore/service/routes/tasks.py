@@ -1,4 +1,4 @@
-"""The inside of a job: stages, tasks, attempts, workers, counters, errors, events, usage and the time line."""
+"""Routes for the details of a job: stages, tasks, attempts, workers, counters, errors, events, usage and timeline."""
 
 from __future__ import annotations
 
@@ -48,25 +48,25 @@ class EventRange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def record_of(call: Call) -> StoredJob:
-    """Returns the record of the job in a path. That of a job which still waits has no files."""
+    """Returns the record of the requested job, or an empty placeholder if the job is still queued."""
     return call.service.jobs.record(call.path["id"]) or StoredJob("", b"/dev/null")
 
 
 async def table_of(call: Call) -> AttemptTable:
-    """Returns the attempts of the job in a path."""
+    """Returns the attempt table of the requested job."""
     return await call.service.tables.of(record_of(call))
 
 
 async def list_stages(call: Call) -> Stages:
     """Lists the stages of a job, with the sizes of their partitions."""
-    from mrcore.service.attempt_queries import stage_of  # with numpy, which a service without a dashboard never needs
+    from mrcore.service.attempt_queries import stage_of  # lazy: only the dashboard needs numpy
 
     table = await table_of(call)
-    return Stages([stage_of(table, one) for one in table.stages[-STAGES_MAX:]], len(table.stages), table.read)
+    return Stages([stage_of(table, stage) for stage in table.stages[-STAGES_MAX:]], len(table.stages), table.read)
 
 
 async def list_tasks(call: Call, query: AttemptFilter) -> TaskPage:
-    """Lists the tasks of a job. With ``sort=-seconds``, the first ones say why they are slow."""
+    """Lists the tasks of a job. With ``sort=-seconds``, the slowest come first, with the likely causes."""
     from mrcore.service.attempt_queries import attempts_of, find_rows
 
     table = await table_of(call)
@@ -96,7 +96,7 @@ async def show_usage(call: Call) -> Usage:
 
     table = await table_of(call)
     limit = count_in(record_of(call).about.get("memory"))
-    cpu_s, peak = [max([one[at] for one in table.usage], default=0) for at in (1, 2)]
+    cpu_s, peak = [max([sample[field] for sample in table.usage], default=0) for field in (1, 2)]
     return Usage(samples_of(table), cpu_s, int(peak), limit, table.read)
 
 
@@ -104,7 +104,10 @@ async def list_job_workers(call: Call) -> Workers:
     """Lists the first 1,000 workers of a job."""
     record = record_of(call)
     table = await table_of(call)
-    workers = [msgspec.structs.replace(one, log_bytes=record.log_size(one.name)) for one in table.workers[:WORKERS_MAX]]
+    workers = [
+        msgspec.structs.replace(worker, log_bytes=record.log_size(worker.name))
+        for worker in table.workers[:WORKERS_MAX]
+    ]
     return Workers(workers, record.log_size(DRIVER), table.read)
 
 
@@ -117,17 +120,17 @@ async def list_errors(call: Call) -> Errors:
     """Lists the errors of a job, with the traceback of the user's function."""
     job = call.service.jobs.detail(call.path["id"])
     table = await table_of(call)
-    return Errors(job.error, job.traceback, sorted(table.errors.values(), key=lambda one: -one.count), table.read)
+    return Errors(job.error, job.traceback, sorted(table.errors.values(), key=lambda error: -error.count), table.read)
 
 
 async def list_events(call: Call, query: EventRange) -> EventPage:
     """Lists the recorded events of a job."""
     tail = EventTail(record_of(call), query.after)
     events = list[dict[str, Any]]()
-    for at, line in tail.read(query.limit * 512):
+    for offset, line in tail.read(query.limit * 512):
         if len(events) == query.limit:
-            return EventPage(events, at, True)
-        with contextlib.suppress(msgspec.MsgspecError, ValueError, RecursionError):  # readers ignore a damaged line
+            return EventPage(events, offset, True)
+        with contextlib.suppress(msgspec.MsgspecError, ValueError, RecursionError):  # skip a corrupt line
             events.append(msgspec.json.decode(line, type=dict[str, Any]))
     return EventPage(events, tail.offset, not tail.is_at_end)
 

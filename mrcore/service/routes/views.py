@@ -1,4 +1,4 @@
-"""Views: which there are, and their rows by key, by prefix, or with the largest values."""
+"""Routes to list views, and to query their rows by key, by prefix, or by largest value."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class ViewList(msgspec.Struct, frozen=True):
     """The views of the service, by name.
 
     Attributes:
-        problems: for each view that cannot be read, by its name, one line that says why.
+        problems: a one-line error for each view that cannot be read, by name.
     """
 
     views: list[ViewFacts]
@@ -29,13 +29,13 @@ class ViewList(msgspec.Struct, frozen=True):
 
 
 class ViewQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Which rows; by default, the first ones.
+    """Which rows to return; by default, the first ones.
 
     Attributes:
         key: a word; or, repeated, the values of the first columns of the key. Times are like ``2026-01-31T12:30:00``.
-        prefix: what the word, or the next column of the key, begins with.
+        prefix: a prefix of the word, or of the next column of the key.
         top: the number of rows with the largest values to return, largest first.
-        by: the column of these values, if there are several.
+        by: the column that ``top`` ranks by, if there are several.
         limit: the maximum number of rows, without ``top``.
         after: ``next`` of the previous response.
     """
@@ -49,15 +49,15 @@ class ViewQuery(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 async def list_views(call: Call) -> ViewList:
-    """Lists the views in the folders that ``--views`` has named, with their parts, cuts and watermarks."""
+    """Lists the views in the ``--views`` directories, with their parts, source offsets and watermarks."""
     catalog = call.service.views
-    found = ViewList([], {})
+    view_list = ViewList([], {})
     for name in await catalog.names():
         try:
-            found.views.append(facts_of(catalog.found(name)))
+            view_list.views.append(facts_of(catalog.found(name)))
         except (MrcoreError, Refusal) as error:
-            found.problems[name] = str(error)
-    return found
+            view_list.problems[name] = str(error)
+    return view_list
 
 
 async def read_view(call: Call, query: ViewQuery) -> ViewRows:
@@ -71,7 +71,7 @@ async def read_view(call: Call, query: ViewQuery) -> ViewRows:
     question = ViewQuestion(key, prefix, query.top, query.by, query.limit, query.after)
     try:
         moment = await catalog.now(call.path["name"])
-        if is_for_one_key(moment, question):  # which takes less time than to wake a thread
+        if is_for_one_key(moment, question):  # faster than waking a thread
             return answer(moment, question)
         return await catalog.beside(functools.partial(answer, moment, question))
     except UsageError as error:
@@ -81,12 +81,14 @@ async def read_view(call: Call, query: ViewQuery) -> ViewRows:
 
 
 def _bytes_of(call: Call, query: ViewQuery) -> tuple[list[bytes], bytes | None]:
-    """Returns key and prefix as they were sent. Words need not be UTF-8, and Starlette has replaced what is not."""
+    """Returns the query's key and prefix as raw bytes. Keys need not be UTF-8, but Starlette decodes them lossily."""
     if "\ufffd" not in "".join([*query.key, query.prefix or ""]):
-        return [one.encode() for one in query.key], None if query.prefix is None else query.prefix.encode()
-    sent = parse_qsl(call.request.scope["query_string"].decode("latin-1"), keep_blank_values=True, encoding="latin-1")
-    prefix = next((value.encode("latin-1") for name, value in sent if name == "prefix"), None)
-    return [value.encode("latin-1") for name, value in sent if name == "key"], prefix
+        return [value.encode() for value in query.key], None if query.prefix is None else query.prefix.encode()
+    parameters = parse_qsl(
+        call.request.scope["query_string"].decode("latin-1"), keep_blank_values=True, encoding="latin-1"
+    )
+    prefix = next((value.encode("latin-1") for name, value in parameters if name == "prefix"), None)
+    return [value.encode("latin-1") for name, value in parameters if name == "key"], prefix
 
 
 OPERATIONS = (

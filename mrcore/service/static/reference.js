@@ -1,4 +1,4 @@
-// The reference of the API, made from the service's own OpenAPI document.
+// The API reference, rendered from the service's OpenAPI document.
 
 import { html, render } from "./vendor/htm-preact.js";
 import { request } from "./shared/api.js";
@@ -7,7 +7,7 @@ import { Top } from "./shared/top.js";
 import { capital, count } from "./shared/words.js";
 
 const TONES = { get: "busy", post: "good", put: "warn", delete: "bad" };
-/** Tags that have one or two operations stand in the section of another. */
+/** Tags with only one or two operations are listed in another tag's section. */
 const SECTIONS = {
   blobs: "jobs", verbs: "jobs", stream: "jobs", me: "tokens", codes: "tokens", audit: "tokens", version: "service",
 };

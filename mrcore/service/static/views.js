@@ -42,7 +42,7 @@ export function ViewPage({ id, query }) {
   }}<//>`;
 }
 
-/** The last column that is filled in may be a beginning, if it is a text. Those before it are whole. */
+/** Returns the query URL. The last filled key column may be a prefix if it is text; earlier ones match exactly. */
 function questionOf(view, query, by) {
   const texts = view.key.map((_, at) => query[`k${at}`] ?? "");
   const given = texts.slice(0, texts.findLastIndex(Boolean) + 1);

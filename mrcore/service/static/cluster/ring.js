@@ -1,4 +1,4 @@
-// The ring: which host owns which keys, and whom each knows as its successors.
+// The Chord ring: each host's key range and successors.
 
 import { html } from "../vendor/htm-preact.js";
 import { Badge, Card, Empty, Notice, Table } from "../shared/parts.js";
@@ -30,7 +30,8 @@ export function Ring({ ring }) {
           has ${plural(ring.hosts, "host")}.<//>`}<//>`;
 }
 
-/** A host owns the arc that ends at its seat. A curve leads to its first successor, so a wrong one stands out. */
+/** Draws the ring. Each host owns the arc that ends at its position. A curve leads to its first successor, so that a
+ * wrong successor stands out. */
 function Drawing({ seats, toneAt }) {
   return html`<svg class="ring" viewBox="-170 -140 340 280" role="img"
     aria-label="A ring of ${plural(seats.length, "seat")}. The table has the same data.">

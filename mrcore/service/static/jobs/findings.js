@@ -1,4 +1,4 @@
-// What a job has to report: its errors with the user's own traceback, and its counters.
+// The tabs for a job's errors, with the user function's traceback, and its counters.
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";

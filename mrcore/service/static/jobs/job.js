@@ -1,4 +1,4 @@
-// One job: how far it is, what can be done with it, and tabs for its inside. Only the open tab asks the service.
+// The page of one job: its progress, actions and detail tabs. Only the open tab queries the service.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, useNews } from "../shared/answers.js";
@@ -19,7 +19,7 @@ import { Timeline } from "./timeline.js";
 import { Usage } from "./usage.js";
 
 const RESUMABLE = ["failed", "cancelled", "interrupted", "crashed"];
-const SPEED_LEAST_BYTES = 1 << 20; // of less, the speed is that of the start
+const SPEED_LEAST_BYTES = 1 << 20; // below this, startup time dominates the speed
 const TABS = {
   overview: Overview, plan: Plan, tasks: Tasks, errors: Errors, logs: Logs, counters: Counters, output: Output,
 };
