@@ -16,7 +16,7 @@ PID = 1
 
 
 def encode_chrome(job: str, title: str, batches: Iterable[Sequence[Mark]]) -> Iterator[bytes]:
-    """Yields the JSON object, a piece for each batch of marks."""
+    """Yields the trace as a JSON object, in one chunk per batch of marks."""
     encode = msgspec.json.encode
     yield b'{"displayTimeUnit":"ms","otherData":%s,"traceEvents":[\n' % encode({"job": job})
     yield encode(_meta("process_name", 0, {"name": title}))
@@ -31,9 +31,9 @@ def _events(mark: Mark) -> Iterator[dict[str, object]]:
         case Running(t_ns, attempts):
             counts = {"attempts": attempts}
             yield {"ph": "C", "name": "running attempts", "ts": t_ns // 1000, "pid": PID, "tid": 0, "args": counts}
-        case Slice(track, name, category, start_ns, end_ns, arguments, own, parts):
-            more = {"id": own, "args": arguments} if own else {"args": arguments}
-            yield _complete(track, name, category, start_ns, end_ns) | more
+        case Slice(track, name, category, start_ns, end_ns, arguments, span_id, parts):
+            extra_fields = {"id": span_id, "args": arguments} if span_id else {"args": arguments}
+            yield _complete(track, name, category, start_ns, end_ns) | extra_fields
             for part, first_ns, last_ns in parts:
                 yield _complete(track, part, "part", first_ns, last_ns)
         case Instant(track, name, t_ns, arguments):
@@ -44,6 +44,7 @@ def _events(mark: Mark) -> Iterator[dict[str, object]]:
 
 
 def _complete(track: int, name: str, category: str, start_ns: int, end_ns: int) -> dict[str, object]:
+    """Returns a "complete" event (phase ``X``), which has a start and a duration."""
     ts = start_ns // 1000  # both ends are rounded down, so that slices that did not overlap still do not
     return {"ph": "X", "name": name, "cat": category, "ts": ts, "dur": end_ns // 1000 - ts, "pid": PID, "tid": track}
 

@@ -1,7 +1,7 @@
-"""Counters, gauges and histograms, and their text for Prometheus (its exposition format 0.0.4).
+"""Counters, gauges and histograms in Prometheus's text exposition format 0.0.4.
 
-No label has the name of a job, a task or a worker as its value, because each value is a series that Prometheus keeps.
-A metric refuses to grow all the same: beyond ``SERIES_MAX`` series, new values of labels count as ``other``.
+Labels never hold the name of a job, task or worker, because Prometheus keeps a series for each value. As a safeguard,
+once a metric has ``SERIES_MAX`` series, new label values are counted as ``other``.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ SECONDS = (0.001, 0.005, 0.025, 0.1, 0.5, 2.5, 10.0, 60.0, 300.0, 1800.0, 10800.
 
 
 class Metric:
-    """A number for each combination of labels. One thread may use it at a time.
+    """A counter or gauge with one value per combination of labels. Not thread-safe.
 
     Args:
-        name: one that ends in ``_total`` is a counter, any other a gauge.
-        about: a line for people.
-        labels: their names.
+        name: a name that ends in ``_total`` makes it a counter, any other a gauge.
+        about: the one-line help text.
+        labels: the label names.
     """
 
     def __init__(self, name: str, about: str, *labels: str) -> None:
@@ -40,22 +40,23 @@ class Metric:
         self._series: dict[tuple[str, ...], list[float]] = {}
 
     def add(self, amount: float, *labels: str) -> None:
-        """Adds to the number of these values of the labels."""
+        """Adds ``amount`` to the series with these label values."""
         self._find(labels, 1)[0] += amount
 
     def set(self, value: float, *labels: str) -> Metric:
-        """Replaces the number of these values of the labels; returns this metric."""
+        """Sets the series with these label values, and returns this metric."""
         self._find(labels, 1)[0] = value
         return self
 
     def _find(self, labels: tuple[str, ...], size: int) -> list[float]:
+        """Returns the values of a series, creating it with ``size`` zeros. Above the limit, uses ``other``."""
         assert len(labels) == len(self._labels), self.name
         if labels not in self._series and len(self._series) >= SERIES_MAX:
             labels = (OTHER,) * len(labels)
         return self._series.setdefault(labels, [0] * size)
 
     def lines(self) -> Iterator[str]:
-        """Yields its text."""
+        """Yields the metric's lines in the exposition format."""
         yield f"# HELP {self.name} {self._about}"
         yield f"# TYPE {self.name} {self._kind}"
         for labels, numbers in sorted(self._series.items()):
@@ -66,7 +67,7 @@ class Metric:
 
 
 class Histogram(Metric):
-    """How many values were at most each of some bounds, and their sum; see :class:`Metric`."""
+    """A histogram: the number of observations up to each bound, and their sum. See :class:`Metric`."""
 
     def __init__(self, name: str, about: str, *labels: str, bounds: Sequence[float] = SECONDS) -> None:
         super().__init__(name, about, *labels)
@@ -75,14 +76,14 @@ class Histogram(Metric):
 
     def observe(self, value: float, *labels: str) -> None:
         """Counts a value."""
-        numbers = self._find(labels, len(self._bounds) + 2)  # buckets, one for all beyond them, and the sum
+        numbers = self._find(labels, len(self._bounds) + 2)  # the buckets, an overflow bucket, and the sum
         numbers[bisect.bisect_left(self._bounds, value)] += 1
         numbers[-1] += value
 
     def merge(self, counts: Sequence[int], total: float, *labels: str) -> None:
-        """Adds what somebody else has counted: for each bucket and for all beyond them, and the sum of the values."""
+        """Adds another histogram's data: its count per bucket, including the overflow bucket, and its sum."""
         numbers = self._find(labels, len(self._bounds) + 2)
-        numbers[:] = [mine + its for mine, its in zip(numbers, [*counts, total], strict=True)]
+        numbers[:] = [current + added for current, added in zip(numbers, [*counts, total], strict=True)]
 
     def _samples(self, labels: list[tuple[str, str]], numbers: list[float]) -> Iterator[str]:
         counts = list(itertools.accumulate(numbers[:-1]))
@@ -93,14 +94,14 @@ class Histogram(Metric):
 
 
 def exposition(metrics: Iterable[Metric]) -> bytes:
-    """Returns the text of metrics, behind that of ``mrcore_build_info``."""
+    """Returns a complete response for Prometheus: ``mrcore_build_info``, followed by the metrics."""
     build = Metric("mrcore_build_info", "Always 1; the labels identify the build.", "version", "python")
     build.set(1, __version__, platform.python_version())
     return metrics_text([build, *metrics]).encode()
 
 
 def metrics_text(metrics: Iterable[Metric]) -> str:
-    """Returns the text of metrics, which may stand behind that of others."""
+    """Returns the metrics in the exposition format, for appending to the text of other metrics."""
     return "".join([f"{line}\n" for metric in metrics for line in metric.lines()])
 
 

@@ -1,7 +1,7 @@
 """Writes spans as an ``ExportTraceServiceRequest`` of OpenTelemetry's protocol in JSON ("OTLP Specification", 1.x).
 
-Unlike other JSON of Protocol Buffers, it has ids in hexadecimal digits. Numbers of 64 bits are strings. The text has no
-line break, so with one at its end it is also a file of OpenTelemetry's file exporter.
+Unlike the standard JSON mapping of Protocol Buffers, it has hexadecimal IDs. 64-bit numbers are strings. The text has
+no line breaks, so with a trailing newline it also has the format of OpenTelemetry's file exporter.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ KNOWN_MAX = 4096
 
 
 class _Known(dict[tuple[str, str | int], str]):
-    """The texts of attributes. Most stand in many spans, and it is quicker to look them up than to make them."""
+    """Caches the JSON of attributes. Most recur in many spans, and a lookup is faster than encoding."""
 
     def __missing__(self, attribute: tuple[str, str | int]) -> str:
         key, value = attribute
@@ -36,10 +36,10 @@ class _Known(dict[tuple[str, str | int], str]):
 
 
 class JsonRequests:
-    """Writes the requests of one job.
+    """Encodes the spans of one job as OTLP/JSON export requests.
 
     Attributes:
-        head, tail: what stands before and behind the spans of a request.
+        head, tail: the JSON before and after the spans of a request.
     """
 
     content_type = "application/json"
@@ -55,20 +55,20 @@ class JsonRequests:
         ).encode()
 
     def encode(self, spans: Sequence[Span]) -> bytes:
-        """Returns a whole request."""
+        """Returns a complete export request for the spans."""
         return self.head + self.encode_spans(spans) + self.tail
 
     def encode_spans(self, spans: Iterable[Span]) -> bytes:
-        """Returns spans with commas between them."""
+        """Returns the spans as comma-separated JSON objects."""
         trace = self._trace
         unix_ns = self._unix_ns
         return ",".join(
             [
-                f'{{"traceId":"{trace}","spanId":"{own}","parentSpanId":"{parent}","name":"{name}","kind":1,'
+                f'{{"traceId":"{trace}","spanId":"{span_id}","parentSpanId":"{parent}","name":"{name}","kind":1,'
                 f'"startTimeUnixNano":"{unix_ns + start_ns}","endTimeUnixNano":"{unix_ns + end_ns}",'
                 f'"attributes":[{self._attributes(attributes) if attributes else ""}]'
                 f"{self._rest(error, links, notes) if error or links or notes else ''}}}"
-                for name, own, parent, start_ns, end_ns, attributes, error, links, notes in spans
+                for name, span_id, parent, start_ns, end_ns, attributes, error, links, notes in spans
             ]
         ).encode()
 
@@ -76,7 +76,8 @@ class JsonRequests:
         return ",".join(map(self._known.__getitem__, attributes.items()))
 
     def _rest(self, error: str, links: Sequence[str], notes: Sequence[tuple[int, str, str]]) -> str:
-        rest: dict[str, object] = {
+        """Returns a span's non-empty status, links and events as JSON members, with a leading comma."""
+        fields: dict[str, object] = {
             "status": {"code": 2, "message": error} if error else {},
             "links": [{"traceId": self._trace, "spanId": link} for link in links],
             "events": [
@@ -88,4 +89,4 @@ class JsonRequests:
                 for t_ns, kind, text in notes
             ],
         }
-        return "," + msgspec.json.encode({key: value for key, value in rest.items() if value}).decode()[1:-1]
+        return "," + msgspec.json.encode({key: value for key, value in fields.items() if value}).decode()[1:-1]

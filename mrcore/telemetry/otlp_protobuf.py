@@ -14,13 +14,13 @@ if TYPE_CHECKING:
 
     from mrcore.telemetry.spans import Attributes, Origin, Span
 
-# a kind of span, and a status
+# SPAN_KIND_INTERNAL and STATUS_CODE_ERROR
 _INTERNAL = 1
 _ERROR = 2
 
 
 class ProtobufRequests:
-    """Writes the requests of one job."""
+    """Encodes the spans of one job as OTLP/protobuf export requests."""
 
     content_type = "application/x-protobuf"
 
@@ -29,7 +29,7 @@ class ProtobufRequests:
         self._trace = bytes_field(1, bytes.fromhex(origin.trace))
 
     def encode(self, spans: Sequence[Span]) -> bytes:
-        """Returns a whole request."""
+        """Returns a complete export request for the spans."""
         resource = bytes_field(1, _attributes(1, self._origin.resource))
         scope = bytes_field(1, text_field(1, "mrcore") + text_field(2, __version__))
         scope_spans = scope + b"".join([bytes_field(2, self._span(span)) for span in spans])
@@ -62,4 +62,5 @@ def _attributes(field: int, attributes: Attributes) -> bytes:
 
 
 def _value(value: str | int) -> bytes:
+    """Encodes an ``AnyValue``: a string is field 1, a bool field 2, and an int field 3."""
     return text_field(1, value) if isinstance(value, str) else number_field(2 if isinstance(value, bool) else 3, value)

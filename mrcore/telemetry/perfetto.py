@@ -1,7 +1,7 @@
 """Writes the tracks of a job as a ``Trace`` of Perfetto: packets with track events, in Protocol Buffers.
 
-The numbers of the fields are those of ``perfetto_trace.proto``. Times are nanoseconds since the start of the job. All
-tracks stand in one group, which has the job's name.
+Field numbers come from ``perfetto_trace.proto``. Times are nanoseconds since the start of the job. All tracks belong to
+one group, which is named after the job.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from mrcore.telemetry.tracks import Arguments, Mark
 
-# ids of tracks; that of another one is the last plus its number
+# Track IDs. A numbered track has the ID _FIRST_TRACK + number.
 _GROUP = 1
 _COUNTER = 2
 _FIRST_TRACK = 2
@@ -31,7 +31,7 @@ _SEQUENCE = b"\x50\x01"  # TracePacket.trusted_packet_sequence_id is 1
 
 
 def encode_perfetto(title: str, batches: Iterable[Sequence[Mark]]) -> Iterator[bytes]:
-    """Yields the trace, a piece for each batch of marks."""
+    """Yields the encoded trace, in one chunk per batch of marks."""
     yield _descriptor(_GROUP, title, number_field(11, _BY_RANK))
     yield _descriptor(_COUNTER, "running attempts", number_field(5, _GROUP) + bytes_field(8, b""))
     for marks in batches:
@@ -42,10 +42,10 @@ def _packets(mark: Mark) -> Iterator[bytes]:
     match mark:
         case Running(t_ns, attempts):
             yield _event(t_ns, _COUNT, _COUNTER, number_field(30, attempts))
-        case Slice(track, name, category, start_ns, end_ns, arguments, own, parts):
+        case Slice(track, name, category, start_ns, end_ns, arguments, span_id, parts):
             track += _FIRST_TRACK
-            more = _annotations(arguments | {"id": own} if own else arguments)
-            yield _event(start_ns, _BEGIN, track, text_field(23, name) + text_field(22, category) + more)
+            annotations = _annotations(arguments | {"id": span_id} if span_id else arguments)
+            yield _event(start_ns, _BEGIN, track, text_field(23, name) + text_field(22, category) + annotations)
             for part, first_ns, last_ns in parts:
                 yield _event(first_ns, _BEGIN, track, text_field(23, part) + text_field(22, "part"))
                 yield _event(last_ns, _END, track)
@@ -56,12 +56,14 @@ def _packets(mark: Mark) -> Iterator[bytes]:
             yield _descriptor(_FIRST_TRACK + number, name, number_field(5, _GROUP) + number_field(12, order + 1))
 
 
-def _descriptor(track: int, name: str, more: bytes) -> bytes:
-    return bytes_field(1, _SEQUENCE + bytes_field(60, number_field(1, track) + text_field(2, name) + more))
+def _descriptor(track: int, name: str, extra_fields: bytes) -> bytes:
+    """Returns a ``TracePacket`` with the ``TrackDescriptor`` that declares a track."""
+    return bytes_field(1, _SEQUENCE + bytes_field(60, number_field(1, track) + text_field(2, name) + extra_fields))
 
 
-def _event(t_ns: int, kind: int, track: int, more: bytes = b"") -> bytes:
-    return bytes_field(1, number_field(8, t_ns) + _SEQUENCE + bytes_field(11, _place(kind, track) + more))
+def _event(t_ns: int, kind: int, track: int, extra_fields: bytes = b"") -> bytes:
+    """Returns a ``TracePacket`` with a timestamp and a ``TrackEvent``."""
+    return bytes_field(1, number_field(8, t_ns) + _SEQUENCE + bytes_field(11, _place(kind, track) + extra_fields))
 
 
 @functools.lru_cache(1024)
@@ -75,5 +77,8 @@ def _annotations(arguments: Arguments) -> bytes:
 
 @functools.lru_cache(1024, typed=True)
 def _annotation(name: str, value: str | int) -> bytes:
-    said = text_field(6, value) if isinstance(value, str) else number_field(2 if isinstance(value, bool) else 4, value)
-    return bytes_field(4, text_field(10, name) + said)
+    """Encodes a ``DebugAnnotation`` with a string, bool or int value."""
+    value_field = (
+        text_field(6, value) if isinstance(value, str) else number_field(2 if isinstance(value, bool) else 4, value)
+    )
+    return bytes_field(4, text_field(10, name) + value_field)

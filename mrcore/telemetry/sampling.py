@@ -1,8 +1,8 @@
-"""Gathers the attempts of each task, and decides which tasks get spans.
+"""Groups attempts by task, and samples the tasks that get spans.
 
-The first ``ALL_TASKS`` tasks that end all do. Of later ones, each does that had a failed or lost attempt, and so do the
-``SLOWEST`` that took longest. Nobody knows the slowest before the job has ended, so they are the only ones that wait.
-The choice depends on nothing but the events, so a running job and its record come to the same.
+The first ``ALL_TASKS`` tasks to end all get spans. Among later tasks, those with a failed or lost attempt do, and so do
+the ``SLOWEST`` longest. The slowest are known only when the job ends, so only they are held back. The sample depends
+only on the events, so a live job and its record give the same result.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 ALL_TASKS = 10_000
 SLOWEST = 1_000
 WAITING_MAX = 10_000
-"""Tasks that are kept while they wait for their next attempt. Beyond them, that attempt begins a span of its own."""
-ATTEMPTS_MAX = 100  # of a task's span; the same for further ones
-# of a task
+"""The most tasks kept while they await a retry. If a task is evicted, its retry starts a new task span."""
+ATTEMPTS_MAX = 100  # per task span; further attempts start a new span
+# per task
 NOTES_MAX = 16
 NOTE_LETTERS = 256
 FAILED = ("failed", "lost")
 
 
 class Task:
-    """The attempts of a task, until one is committed and none runs.
+    """The attempts of a task, collected until one is committed and none is running.
 
     Attributes:
-        notes: the attempt, time, kind and text of the first things that its functions said.
+        notes: (attempt, time, kind, text) of the first messages from its user functions.
     """
 
     __slots__ = ("attempts", "end_ns", "has_failed", "is_committed", "notes", "running")
@@ -48,14 +48,14 @@ class Task:
 
 
 class TaskSampler(TimelineReader):
-    """See the module.
+    """Selects the tasks that get spans: the first, the failed and the slowest.
 
     Args:
-        take: gets each task that is to have spans, when it has ended. Nothing changes the task afterwards.
+        take: called with each selected task after it has ended. The task does not change afterwards.
 
     Attributes:
-        tasks: how many have ended.
-        left_out: by the key of a stage, how many of its tasks get no spans.
+        tasks: the number of tasks that have ended.
+        left_out: the number of tasks without spans, by stage key.
     """
 
     def __init__(self, take: Callable[[Task], None]) -> None:
@@ -75,9 +75,9 @@ class TaskSampler(TimelineReader):
         task.running += 1
 
     def on_end(self, attempt: Attempt) -> None:
-        """Ends the task, unless a twin still runs or another attempt has to follow."""
+        """Ends the attempt's task, unless another attempt is still running or a retry must follow."""
         name = attempt.key.rpartition(".")[0]
-        if (task := self._running.get(name)) is None:  # an interrupt has come while it started
+        if (task := self._running.get(name)) is None:  # on_start was interrupted
             return
         task.running = task.running - 1
         task.end_ns = attempt.end_ns
@@ -94,21 +94,21 @@ class TaskSampler(TimelineReader):
             self._choose(self._waiting.popitem(last=False)[1])
 
     def on_late_commit(self, task: str) -> None:
-        """Ends the task, unless an attempt of it runs."""
-        if (found := self._running.get(task) or self._waiting.pop(task, None)) is not None:
-            found.is_committed = True
-            if not found.running:
-                self._choose(found)
+        """Marks the task as committed, and ends it unless one of its attempts is running."""
+        if (tracked_task := self._running.get(task) or self._waiting.pop(task, None)) is not None:
+            tracked_task.is_committed = True
+            if not tracked_task.running:
+                self._choose(tracked_task)
 
     def on_note(self, t_ns: int, attempt: Attempt | None, kind: str, text: str, stamp: int) -> None:
-        """Keeps the beginning of what a function says. What it prints stays in the history."""
+        """Keeps the start of a user function's message. Printed output is skipped; it stays in the history."""
         if attempt is not None and kind != "printed":
             task = self._running[attempt.key.rpartition(".")[0]]
             if len(task.notes) < NOTES_MAX:
                 task.notes += ((attempt, t_ns, kind[:NOTE_LETTERS], text[:NOTE_LETTERS]),)
 
     def finish(self) -> None:
-        """Gives out the tasks that were never committed, and the slowest. No attempt may run."""
+        """Emits the tasks that were never committed, and the slowest tasks. No attempt may be running."""
         while self._waiting:
             self._choose(self._waiting.popitem(last=False)[1])
         slowest = self._slowest
@@ -117,6 +117,7 @@ class TaskSampler(TimelineReader):
             self._take(task)
 
     def _choose(self, task: Task) -> None:
+        """Emits an ended task if it is early or had a failure. Otherwise keeps it only while among the slowest."""
         self.tasks += 1
         if self.tasks <= ALL_TASKS or task.has_failed:
             self._take(task)

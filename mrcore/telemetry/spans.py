@@ -4,9 +4,9 @@
 
     mrcore.job > mrcore.stage > mrcore.task > mrcore.attempt > mrcore.stage_input, .fetch, .run, .sync, .publish
 
-No id is random. That of a span is the XXH3-64 of the job's ID, a slash and the span's name in the job. So a worker
-knows the id of its attempt without being told, and a record gives the same spans each time that it is read. A resumed
-job has a new ID, and so a new trace.
+IDs are deterministic. A span's ID is the XXH3-64 of the job's ID, a slash and the span's name in the job. So a worker
+can compute the ID of its attempt, and a record gives the same spans each time it is read. A resumed job has a new ID,
+and so a new trace.
 
 ================  ==============================================  ===============================================
 span              covers                                          attributes, after ``mrcore.``
@@ -58,9 +58,9 @@ class Span(NamedTuple):
     """A span. Ids are hexadecimal, and times are nanoseconds since the job began.
 
     Attributes:
-        parent: empty if it has none.
-        error: why its status is that of an error; empty: it has no status.
-        links: the ids of its twins.
+        parent: the ID of the parent span, or empty for none.
+        error: the message of its error status, or empty for no status.
+        links: the span IDs of concurrent attempts of the same task.
         notes: time, kind and text.
     """
 
@@ -76,14 +76,14 @@ class Span(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """What all spans of a job share.
+    """The trace context that all spans of a job share.
 
     Attributes:
-        trace: its id.
-        parent: the id of the span above the job's; empty: there is none.
+        trace: the trace ID.
+        parent: the ID of the job span's parent, or empty for none.
         unix_ns: when the job began.
-        resource: attributes of who has made the spans.
-        about: those of the job's own span.
+        resource: the attributes of the OpenTelemetry resource that produced the spans.
+        about: the attributes of the job's own span.
     """
 
     trace: str
@@ -94,11 +94,13 @@ class Origin(NamedTuple):
 
 
 def origin_of(job: str, fields: Mapping[str, Any]) -> Origin:
-    """Returns what the event ``trace`` of a job says."""
-    named = fields.get("resource")
+    """Returns a job's trace context from the fields of its ``trace`` event."""
+    raw_resource = fields.get("resource")
     resource: Attributes = {"service.name": "mrcore"}
-    resource |= {text_in(key): text_in(value) for key, value in (named.items() if isinstance(named, dict) else ())}
-    about: Attributes = {
+    resource |= {
+        text_in(key): text_in(value) for key, value in (raw_resource.items() if isinstance(raw_resource, dict) else ())
+    }
+    job_attributes: Attributes = {
         "mrcore.job.id": job,
         "mrcore.job.verb": text_in(fields.get("verb")),
         "mrcore.job.name": text_in(fields.get("name")),
@@ -110,20 +112,21 @@ def origin_of(job: str, fields: Mapping[str, Any]) -> Origin:
         _id_in(fields.get("parent"), 16),
         count_in(fields.get("unix_ns")) % TIME_MAX,
         resource,
-        {key: value for key, value in about.items() if value},
+        {key: value for key, value in job_attributes.items() if value},
     )
 
 
 def _id_in(value: object, digits: int) -> str:
+    """Returns ``value`` if it is a lower-case hexadecimal ID of the given length, otherwise ""."""
     return value if isinstance(value, str) and len(value) == digits and not value.strip("0123456789abcdef") else ""
 
 
 class SpanTree:
-    """Makes the spans of one job from its events, which ``timeline`` takes.
+    """Builds the spans of one job from the events that the caller feeds to ``timeline``.
 
     Args:
-        job: its ID.
-        take: gets the tasks that are to have spans, as they end. Any thread may give these to :meth:`task_spans`.
+        job: the job's ID.
+        take: called with each sampled task as it ends. Any thread may pass these tasks to :meth:`task_spans`.
     """
 
     def __init__(self, job: str, origin: Origin, take: Callable[[Task], None]) -> None:
@@ -138,9 +141,9 @@ class SpanTree:
         return xxh3_64_hexdigest(f"{self._job}/{name}".encode())
 
     def finish(self, t_ns: int, outcome: str, error: str) -> list[Span]:
-        """Gives out the last tasks, and returns the spans of the stages and of the job.
+        """Emits the remaining tasks, and returns the spans of the stages and of the job.
 
-        The arguments say how the job ended, unless an event has.
+        The arguments describe how the job ended. They are ignored if the timeline has seen an end event.
         """
         timeline = self.timeline
         left_out = self._sampler.left_out
@@ -150,7 +153,7 @@ class SpanTree:
             error = text_in(ending.get("error"))
         timeline.finish(t_ns, RUNNING if outcome == RUNNING else UNKNOWN)
         self._sampler.finish()
-        own = self._id("")
+        job_span_id = self._id("")
         spans = []
         for stage in timeline.stages.values():
             attributes: Attributes = {
@@ -162,23 +165,25 @@ class SpanTree:
             }
             if stage.operators:
                 attributes["mrcore.operators"] = stage.operators
-            spans.append(Span("mrcore.stage", self._id(stage.key), own, stage.start_ns, stage.end_ns, attributes))
+            spans.append(
+                Span("mrcore.stage", self._id(stage.key), job_span_id, stage.start_ns, stage.end_ns, attributes)
+            )
         attributes = {"mrcore.job.outcome": outcome, "mrcore.tasks_left_out": sum(left_out.values())}
         attributes |= self.origin.about
         error = _status(attributes, outcome or UNKNOWN, error, ending)
-        return [*spans, Span("mrcore.job", own, self.origin.parent, 0, timeline.last_ns, attributes, error)]
+        return [*spans, Span("mrcore.job", job_span_id, self.origin.parent, 0, timeline.last_ns, attributes, error)]
 
     def task_spans(self, task: Task) -> list[Span]:
-        """Returns the span of a task, and all below it."""
-        # A task whose output was lost has a second span. So each is named after its first attempt.
+        """Returns the span of a task, followed by all its descendants."""
+        # A task whose output was lost gets a second span, so the ID is derived from the span's first attempt.
         first = task.attempts[0]
-        own = self._id(f"{first.key}/task")
+        task_span_id = self._id(f"{first.key}/task")
         stage = first.stage
         attributes: Attributes = {"mrcore.phase": stage.name, "mrcore.task.number": first.task}
         error = "no attempt was committed" if task.has_failed and not task.is_committed else ""
-        spans = [Span("mrcore.task", own, self._id(stage.key), first.start_ns, task.end_ns, attributes, error)]
+        spans = [Span("mrcore.task", task_span_id, self._id(stage.key), first.start_ns, task.end_ns, attributes, error)]
         for attempt in task.attempts:
-            spans.append(span := self._attempt(attempt, task, own))
+            spans.append(span := self._attempt(attempt, task, task_span_id))
             for name, start_ns, end_ns in attempt.parts():
                 spans.append(Span(f"mrcore.{name}", self._id(f"{attempt.key}/{name}"), span.id, start_ns, end_ns, {}))
             if "fetches" in attempt.ending:
@@ -202,27 +207,33 @@ class SpanTree:
             if name in ending:
                 attributes[key] = count_in(ending[name])
         error = _status(attributes, attempt.outcome, ending.get("error"), ending)
-        twins = self._twins(attempt, task) if len(task.attempts) > 1 else ()
+        links = self._twins(attempt, task) if len(task.attempts) > 1 else ()
         notes = [note[1:] for note in task.notes if note[0] is attempt] if task.notes else ()
-        own = self._id(attempt.key)
-        return Span("mrcore.attempt", own, parent, attempt.start_ns, attempt.end_ns, attributes, error, twins, notes)
+        span_id = self._id(attempt.key)
+        return Span(
+            "mrcore.attempt", span_id, parent, attempt.start_ns, attempt.end_ns, attributes, error, links, notes
+        )
 
     def _twins(self, attempt: Attempt, task: Task) -> list[str]:
-        """Returns the ids of the attempts of a task that ran at the same time as one of them."""
-        beside = [one for one in task.attempts if one.start_ns < attempt.end_ns and attempt.start_ns < one.end_ns]
-        return [self._id(one.key) for one in beside if one is not attempt]
+        """Returns the span IDs of the task's other attempts that overlapped ``attempt`` in time."""
+        overlapping = [
+            sibling
+            for sibling in task.attempts
+            if sibling.start_ns < attempt.end_ns and attempt.start_ns < sibling.end_ns
+        ]
+        return [self._id(sibling.key) for sibling in overlapping if sibling is not attempt]
 
     def _fetches(self, attempt: Attempt, parent: str) -> Iterator[Span]:
         for holder, start_ns, end_ns, size, is_hedged, error in attempt.fetches():
             attributes: Attributes = {"mrcore.holder": holder, "mrcore.bytes_in": size, "mrcore.hedged": is_hedged}
             if error:
                 attributes["error.type"] = error
-            own = self._id(f"{attempt.key}/fetch/{holder}")
-            yield Span("mrcore.fetch", own, parent, start_ns, end_ns, attributes, error)
+            span_id = self._id(f"{attempt.key}/fetch/{holder}")
+            yield Span("mrcore.fetch", span_id, parent, start_ns, end_ns, attributes, error)
 
 
 def _status(attributes: Attributes, outcome: str, error: object, ending: Mapping[str, Any]) -> str:
-    """Returns why a span with this outcome is an error, if it is, and adds the kind of the error to its attributes."""
+    """Returns a span's error message and sets ``error.type``, or returns "" if the outcome is not an error."""
     if outcome in _WELL:
         return ""
     attributes["error.type"] = text_in(ending.get("error_type")) or outcome

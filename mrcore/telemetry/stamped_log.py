@@ -1,7 +1,7 @@
-"""Writes what happened in a job as lines of a log, which merge with the logs of a cluster's machines.
+"""Formats a job's events as log lines that can be merged with the logs of a cluster's machines.
 
-Each line begins with the stamp of its event, on the machine where that happened. So sorting puts causes before effects.
-All lines of one text have the same stamp, and only a stable sort keeps their order.
+Each line begins with the hybrid logical timestamp of its event, taken on the machine where it happened, so sorting puts
+causes before effects. All lines of one message share a timestamp, so the sort must be stable.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ PRINTED_BYTES = 64 << 10  # the end of what one attempt printed
 
 
 class StampedLog(TimelineReader):
-    """See the module.
+    """Converts timeline events to timestamped log lines.
 
     Args:
-        job: has what attempts printed on the driver's machine.
-        stamp_text: writes a stamp as lines of logs have it.
+        job: the job's record, which holds the output of attempts on the driver's machine.
+        stamp_text: formats a timestamp as it appears in logs.
 
     Attributes:
-        lines: those that the caller has not taken away.
+        lines: the pending lines, which the caller drains.
     """
 
     def __init__(self, job: StoredJob, stamp_text: Callable[[int], str]) -> None:
@@ -35,9 +35,9 @@ class StampedLog(TimelineReader):
         self._stamp_text = stamp_text
         self.lines: list[str] = []
 
-    def _write(self, stamp: int, who: str, text: str) -> None:
-        if stamp:  # else the record is of version 1
-            head = f"{self._stamp_text(stamp)} {self._job.id} {shown(who)}"
+    def _write(self, stamp: int, source: str, text: str) -> None:
+        if stamp:  # version 1 records have no timestamps
+            head = f"{self._stamp_text(stamp)} {self._job.id} {shown(source)}"
             self.lines += [f"{head}: {shown(line)}\n" for line in text.removesuffix("\n").split("\n")]
 
     def on_worker_end(self, t_ns: int, worker: str, how: str, stamp: int) -> None:
@@ -49,7 +49,7 @@ class StampedLog(TimelineReader):
         self._write(attempt.stamp, attempt.key, f"starts on {attempt.worker or 'the driver'}")
 
     def on_note(self, t_ns: int, attempt: Attempt | None, kind: str, text: str, stamp: int) -> None:
-        """Writes what a function said, or printed on another machine."""
+        """Writes a user function's message, or the output that it printed on another machine."""
         self._write(stamp, kind if attempt is None else f"{attempt.key} {kind}", text)
 
     def on_end(self, attempt: Attempt) -> None:

@@ -1,6 +1,6 @@
-"""Makes the trace of a job from its record, piece by piece. Cost: one pass over the events, and no memory for each.
+"""Streams a job's trace from its record, in one pass and without keeping the events in memory.
 
-The job may still run, or may have crashed. Its attempts without an end then last until now, or until its last event.
+The job may be running or may have crashed. Unfinished attempts then last until now, or until its last event.
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ if TYPE_CHECKING:
 
     T = TypeVar("T")
 
-BATCH = 500  # marks, tasks or lines of a piece
+BATCH = 500  # marks, tasks or lines per chunk
 
 
 def trace_file(job: StoredJob, form: str, stamp_text: Callable[[int], str]) -> Iterator[bytes]:
-    """Yields the pieces of a trace.
+    """Yields a job's trace in chunks of bytes.
 
     Args:
         form: ``chrome``, ``perfetto``, ``otlp`` or ``log``.
-        stamp_text: writes a stamp as lines of logs have it.
+        stamp_text: formats a timestamp as it appears in logs.
     """
     if form == "otlp":
         return _otlp(job)
@@ -48,15 +48,15 @@ def trace_file(job: StoredJob, form: str, stamp_text: Callable[[int], str]) -> I
     return encode_chrome(job.id, title, marks) if form == "chrome" else encode_perfetto(title, marks)
 
 
-def _batches(events: Iterable[Event], timeline: Timeline, made: list[T]) -> Iterator[list[T]]:
-    """Gives events to a timeline, and yields what its reader adds to ``made``."""
+def _batches(events: Iterable[Event], timeline: Timeline, pending: list[T]) -> Iterator[list[T]]:
+    """Feeds events to a timeline, and yields in batches the items that its reader appends to ``pending``."""
     for event in events:
         timeline.take(*event)
-        if len(made) >= BATCH:
-            yield made[:]
-            made.clear()
-    yield made[:]
-    made.clear()
+        if len(pending) >= BATCH:
+            yield pending[:]
+            pending.clear()
+    yield pending[:]
+    pending.clear()
 
 
 def _marks(job: StoredJob, tracks: Tracks) -> Iterator[list[Mark]]:
@@ -68,6 +68,7 @@ def _marks(job: StoredJob, tracks: Tracks) -> Iterator[list[Mark]]:
 
 
 def _otlp(job: StoredJob) -> Iterator[bytes]:
+    """Yields a job's trace as one OTLP/JSON request: task spans first, then the stage and job spans."""
     events = job.events()
     tasks = list["Task"]()
     first = list(itertools.islice(events, 1))
@@ -75,24 +76,24 @@ def _otlp(job: StoredJob) -> Iterator[bytes]:
     tree = SpanTree(job.id, origin, tasks.append)
     requests = JsonRequests(origin)
 
-    def pieces(some: list[Task]) -> Iterator[bytes]:
-        if some:
-            yield requests.encode_spans([span for task in some for span in tree.task_spans(task)]) + b","
+    def pieces(batch: list[Task]) -> Iterator[bytes]:
+        if batch:
+            yield requests.encode_spans([span for task in batch for span in tree.task_spans(task)]) + b","
 
     yield requests.head
-    for some in _batches(itertools.chain(first, events), tree.timeline, tasks):
-        yield from pieces(some)
+    for batch in _batches(itertools.chain(first, events), tree.timeline, tasks):
+        yield from pieces(batch)
     state = job.state
     status = job.status()
     t_ns = _now_ns(job) if state == RUNNING else count_in(status.get("t"))
-    last = tree.finish(t_ns, state, text_in(status.get("error")))
+    top_spans = tree.finish(t_ns, state, text_in(status.get("error")))
     for start in range(0, len(tasks), BATCH):
         yield from pieces(tasks[start : start + BATCH])
-    yield requests.encode_spans(last) + requests.tail + b"\n"
+    yield requests.encode_spans(top_spans) + requests.tail + b"\n"
 
 
 def _without_event(job: StoredJob) -> dict[str, Any]:
-    """Returns what stands for the event ``trace``: the record is older than version 3, or the job never began."""
+    """Returns substitute fields for a missing ``trace`` event: before version 3, or if the job never began."""
     try:
         unix_ms = round(datetime.fromisoformat(text_in(job.about.get("started"))).timestamp() * 1000)
     except (ValueError, OverflowError):

@@ -1,8 +1,8 @@
-"""Lays the attempts of a job out on tracks, as viewers of time lines show them: who did what, and when.
+"""Lays out a job's attempts on tracks for timeline viewers.
 
-The first track has the phases. Each worker has a track with a slice for every attempt, and the attempt's parts inside
-that. Slices of one track must not overlap, so an attempt that would overlap gets a further track, and so do fetches.
-Marks come out as attempts end, and not in the order of time: to sort them would take memory for each.
+The first track has the phases. Each worker has a track with a slice for every attempt, and the attempt's parts nested
+inside. Slices on one track must not overlap, so concurrent attempts get extra tracks, and so do fetches. Marks are
+emitted as attempts end and not in time order, because sorting would keep them all in memory.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history_timeline import Attempt, Stage
 
 Arguments = dict[str, str | int]
-NAME_LETTERS = 80  # of an instant
+NAME_LETTERS = 80  # maximum length of an instant's name
 
 
 class Track(NamedTuple):
-    """A track begins. It comes before all marks on it."""
+    """Declares a track. It precedes all marks on that track."""
 
     number: int  # from 1
     name: str
-    order: int  # viewers show tracks by this
+    order: int  # sort key for viewers
 
 
 class Slice(NamedTuple):
-    """Something that takes time."""
+    """An interval of time on a track."""
 
     track: int
     name: str
@@ -41,12 +41,12 @@ class Slice(NamedTuple):
     start_ns: int
     end_ns: int
     arguments: Arguments
-    id: str = ""  # that of its span
-    parts: Sequence[tuple[str, int, int]] = ()  # inside it, one after the other: name, start and end
+    id: str = ""  # the ID of the matching span
+    parts: Sequence[tuple[str, int, int]] = ()  # consecutive nested intervals: name, start and end
 
 
 class Instant(NamedTuple):
-    """Something that takes no time."""
+    """A point in time on a track."""
 
     track: int
     name: str
@@ -55,7 +55,7 @@ class Instant(NamedTuple):
 
 
 class Running(NamedTuple):
-    """So many attempts run from now on."""
+    """The number of running attempts from ``t_ns`` on."""
 
     t_ns: int
     attempts: int
@@ -74,14 +74,14 @@ class _Worker:
 
 
 class Tracks(TimelineReader):
-    """See the module.
+    """Converts timeline events to marks on tracks, with no overlapping slices on any track.
 
     Args:
-        job: its ID.
-        stamp_text: writes a stamp as lines of logs have it.
+        job: the job's ID.
+        stamp_text: formats a timestamp as it appears in logs.
 
     Attributes:
-        marks: those that the caller has not taken away.
+        marks: the pending marks, which the caller drains.
     """
 
     def __init__(self, job: str, stamp_text: Callable[[int], str]) -> None:
@@ -90,18 +90,21 @@ class Tracks(TimelineReader):
         self.marks: list[Mark] = []
         self._tracks: dict[tuple[str | None, int, int], int] = {}  # by worker, lane and row of fetches
         self._workers: dict[str, _Worker] = {}
-        self._lanes: dict[str, int] = {}  # by the attempts that run
+        self._lanes: dict[str, int] = {}  # the lane of each running attempt
         self._phases = self._track(None, 0)
 
     def _track(self, worker: str | None, lane: int, row: int = 0) -> int:
-        """Returns the number of a track; without a worker, of one for phases. A row above 0 has fetches."""
+        """Returns a track's number, declaring it on first use.
+
+        A ``worker`` of None selects a track for phases. A ``row`` above 0 selects a track for fetches.
+        """
         if (number := self._tracks.get((worker, lane, row))) is None:
             number = len(self._tracks) + 1
             self._tracks[worker, lane, row] = number
             name = "phases" if worker is None else worker or "driver"
             name += (f" ({lane + 1})" if lane else "") + (f" fetch {row}" if row else "")
-            place = 0 if worker is None else min(self._worker(worker).number, 1 << 18)
-            self.marks.append(Track(number, name, place << 12 | min(lane, 63) << 6 | min(row, 63)))
+            worker_rank = 0 if worker is None else min(self._worker(worker).number, 1 << 18)
+            self.marks.append(Track(number, name, worker_rank << 12 | min(lane, 63) << 6 | min(row, 63)))
         return number
 
     def _worker(self, name: str) -> _Worker:
@@ -134,7 +137,7 @@ class Tracks(TimelineReader):
         self.marks.append(Running(attempt.start_ns, len(self._lanes)))
 
     def on_end(self, attempt: Attempt) -> None:
-        """Makes the slices of the attempt."""
+        """Frees the attempt's lane, and emits slices for the attempt and its fetches."""
         lane = self._lanes.pop(attempt.key)
         ending = attempt.ending
         heapq.heappush(self._workers[attempt.worker].free, lane)
@@ -144,13 +147,15 @@ class Tracks(TimelineReader):
             arguments["error"] = error
         if attempt.stamp:
             arguments["at"] = self._stamp_text(attempt.stamp)
-        own = xxh3_64_hexdigest(f"{self._job}/{attempt.key}".encode())
+        span_id = xxh3_64_hexdigest(f"{self._job}/{attempt.key}".encode())
         track = self._track(attempt.worker, lane)
         name = attempt.stage.label(attempt.task)
         parts = list(attempt.parts())
-        self.marks.append(Slice(track, name, attempt.outcome, attempt.start_ns, attempt.end_ns, arguments, own, parts))
+        self.marks.append(
+            Slice(track, name, attempt.outcome, attempt.start_ns, attempt.end_ns, arguments, span_id, parts)
+        )
         ends: list[int] = []
-        for holder, start_ns, end_ns, size, is_hedged, error in sorted(attempt.fetches(), key=lambda one: one[1]):
+        for holder, start_ns, end_ns, size, is_hedged, error in sorted(attempt.fetches(), key=lambda fetch: fetch[1]):
             arguments = {"holder": holder, "bytes_in": size, "hedged": is_hedged}
             if error:
                 arguments["error"] = error
@@ -159,17 +164,22 @@ class Tracks(TimelineReader):
         self.marks.append(Running(attempt.end_ns, len(self._lanes)))
 
     def add_stages(self, stages: Iterable[Stage]) -> None:
-        """Makes the slices of the phases, when all attempts have ended."""
+        """Emits a slice for each phase. Call it after all attempts have ended."""
         ends: list[int] = []
-        for one in stages:
-            track = self._track(None, _fit(ends, one.start_ns, one.end_ns))
-            arguments: Arguments = {"step": one.step, "repeat": one.repeat, "stage": one.number, "tasks": one.tasks}
-            name = f"{one.name}: {one.operators}" if one.operators else one.name or one.key
-            self.marks.append(Slice(track, name, "phase", one.start_ns, one.end_ns, arguments))
+        for stage in stages:
+            track = self._track(None, _fit(ends, stage.start_ns, stage.end_ns))
+            arguments: Arguments = {
+                "step": stage.step,
+                "repeat": stage.repeat,
+                "stage": stage.number,
+                "tasks": stage.tasks,
+            }
+            name = f"{stage.name}: {stage.operators}" if stage.operators else stage.name or stage.key
+            self.marks.append(Slice(track, name, "phase", stage.start_ns, stage.end_ns, arguments))
 
 
 def _fit(ends: list[int], start_ns: int, end_ns: int) -> int:
-    """Returns the first lane whose last slice has ended at a start, and notes the new end there."""
+    """Returns the first lane that is free at ``start_ns``, adding one if needed, and stores its new end time."""
     lane = next((lane for lane, end in enumerate(ends) if end <= start_ns), len(ends))
     ends[lane : lane + 1] = [end_ns]
     return lane

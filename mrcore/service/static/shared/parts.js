@@ -1,4 +1,4 @@
-// The small things of which pages are made. All text goes into text nodes: no page ever sets HTML.
+// Small components shared by all pages. All text goes into text nodes: no page ever sets HTML.
 
 import { html, useLayoutEffect, useRef, useState } from "../vendor/htm-preact.js";
 import { link } from "./api.js";
@@ -37,7 +37,7 @@ export function Card({ title, tools, children }) {
   </section>`;
 }
 
-/** Shows pairs of a name and a value, but for those whose value is missing. */
+/** Shows name-value pairs, omitting those without a value. */
 export function Facts({ facts, large }) {
   const known = Object.entries(facts).filter(([, value]) => value || value === 0);
   return html`<dl class="facts ${large ? "large" : ""}">
@@ -54,7 +54,7 @@ export function Table({ label, columns, rows, keyOf = (_, index) => index }) {
   </table></div>`;
 }
 
-/** Shows an answer of useAnswer by its child, a function of the data; else that it loads, or what is wrong. */
+/** Renders a useAnswer result: its data through the child function, a loading indicator, or the error. */
 export function Answered({ answer: { data, error, again }, children }) {
   const isToldAbove = data && (link === "away" || link === "ended");
   return html`
@@ -81,7 +81,7 @@ export function Choice({ label, value = "", options, choose, id }) {
     ${pairs.map(([one, text]) => html`<option key=${one} value=${one}>${text}</option>`)}</select>`;
 }
 
-/** Returns `{run, isBusy, error}` for what a button does. */
+/** Returns `{run, isBusy, error}` for a button's asynchronous action. Clicks are ignored while it runs. */
 export function useDeed() {
   const [state, setState] = useState({});
   const isBusy = useRef(false);
@@ -95,7 +95,7 @@ export function useDeed() {
   return { ...state, run };
 }
 
-/** A button that asks before it does what cannot be undone. Its children say what will happen. */
+/** A button that asks for confirmation of an irreversible action. Its children describe the effect. */
 export function Careful({ label, question, yes, act, disabled, children }) {
   const [asks, setAsks] = useState(false);
   const dialog = useRef();
@@ -107,19 +107,19 @@ export function Careful({ label, question, yes, act, disabled, children }) {
       </form></dialog>`}`;
 }
 
-/** Whether a token may change what belongs to somebody. The service decides; this only hides useless buttons. */
+/** Whether the user may change an owner's job or stream. The service enforces this; here it only hides buttons. */
 export const mayChange = (me, owner) => me?.scope === "admin" || (me?.scope === "submitter" && me.name === owner);
 
 export const maySubmit = (me) => mayChange(me, me?.name);
 
-/** Files of a bundle have the names that their author knows, without the folder into which the service unpacks it. */
+/** Shows a traceback. Paths of bundle files are stripped of the directory into which the service unpacked them. */
 export function Traceback({ of: { traceback, error_type: kind } }) {
   return traceback && html`<${Card} title="Traceback" tools=${kind && html`<code class="soft">${kind}</code>`}>
     <div class="padded"><pre class="wraps">${traceback.replace(/"[^"\n]*\/code\/[0-9a-f]{64}[^/]*\//g, '"')}</pre></div>
   <//>`;
 }
 
-/** Text that grows. It keeps its end in sight, unless the user has scrolled away from there. */
+/** Shows growing log text. It scrolls to the end, unless the user has scrolled away. */
 export function LogText({ text, short }) {
   const [box, isAtEnd] = [useRef(), useRef(true)];
   useLayoutEffect(() => void (isAtEnd.current && (box.current.scrollTop = box.current.scrollHeight)), [text]);
@@ -128,7 +128,7 @@ export function LogText({ text, short }) {
     onScroll=${note}>${text}</pre>`;
 }
 
-/** A meter in a table, with its figure beside it. */
+/** A meter for a table cell, followed by its value. */
 export function Share({ share, label, tone, text = percent(share) }) {
   return html`<span class="share"><${Meter} share=${share} label=${label} tone=${tone} /><span>${text}</span></span>`;
 }

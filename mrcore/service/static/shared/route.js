@@ -1,4 +1,4 @@
-// Where the user is. All of that is behind the # of the address, so each view has a link, and Back works.
+// Routing. The whole route is in the URL fragment, so each view has a link and the Back button works.
 
 import { useEffect, useLayoutEffect, useState } from "../vendor/htm-preact.js";
 import { queryOf } from "./api.js";
@@ -25,7 +25,7 @@ export function useRoute() {
   return route;
 }
 
-/** Changes filters of this page, without a step for Back. */
+/** Changes the filters of this page without adding a history entry. */
 export function setQuery(changes) {
   const { page, id, query } = here();
   history.replaceState(null, "", hrefOf(page, id, { ...query, ...changes }));

@@ -4,7 +4,7 @@ import { html } from "../vendor/htm-preact.js";
 
 const PAGES = { jobs: "Jobs", streams: "Streams", views: "Views", cluster: "Cluster" };
 
-/** `base` leads to the dashboard from another page. */
+/** The navigation bar. `base` is the dashboard's relative URL, for use on other pages. */
 export function Top({ current, base = "", children }) {
   const mark = (page) => (page === current ? "page" : undefined);
   return html`<header class="top"><div>

@@ -1,4 +1,4 @@
-// Numbers, sizes and times as people read them.
+// Formats numbers, sizes and times for display.
 
 export const NONE = "–";
 
@@ -27,7 +27,7 @@ export function duration(seconds) {
   return `${Math.floor(whole / 86400)} d ${Math.floor(whole / 3600) % 24} h`;
 }
 
-/** Returns a moment in the browser's zone; of today, only the time. */
+/** Formats a timestamp in the browser's time zone. Today's date is omitted. */
 export function moment(text) {
   const [date, now] = [new Date(text), new Date()];
   if (!text || isNaN(date)) return text || NONE;

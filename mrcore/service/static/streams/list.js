@@ -1,4 +1,4 @@
-// All streams, with the figures that say whether each keeps up.
+// The list of streams, with their throughput and lag.
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -11,7 +11,7 @@ export const isAlive = (stream) => ["starting", "running", "stopping", "draining
 /** Event time has no zone, so it is shown as it is, down to seconds. */
 export const eventTime = (text) => text.replace("T", " ").replace(/\.\d+$/, "") || NONE;
 
-/** What a stream or a partition has not read yet. */
+/** Formats the unread input of a stream or partition, in messages or bytes. */
 export const lag = (one) => (one.lag_messages == null ? size(one.lag_bytes) : plural(one.lag_messages, "message"));
 
 const COLUMNS = [
