@@ -1,4 +1,4 @@
-"""``--follow``: runs a verb as a stream, until somebody ends it. ``wordcount`` prints the counts that have changed."""
+"""``--follow``: runs a command as a stream until it is stopped. ``wordcount`` prints the counts that change."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.handle import StreamHandle
 
 LOOK_S = 0.5
-"""How often to look whether somebody still reads the output."""
+"""How often to check whether the reader of standard output has closed the pipe."""
 _OF_JOBS = {  # options of batch jobs, and their defaults
     "top": None, "single": False, "overwrite": False, "resume": False, "json": False,
     "reducers": None, "split": None, "tmp_limit": None, "max_attempts": 4, "skip_bad": 0, "skipped": None,
@@ -35,13 +35,16 @@ _OF_JOBS = {  # options of batch jobs, and their defaults
     "replicas": None, "hedge": None, "verify_tasks": None, "to": None, "plain_types": False,
 }  # fmt: skip
 USELESS = {name: default for name, default in _OF_JOBS.items() if name not in OPTIONS}
-"""Those of them that a stream does not have."""
+"""The batch job options that streams do not support, with their defaults."""
 FOLLOW_ONLY = tuple([name.replace("_", "-") for name in OPTIONS if name not in _OF_JOBS])
 """The flags of streams that batch jobs do not have, without their dashes."""
 
 
 def add_follow(parser: Parser, *, counts: bool = True) -> None:
-    """Adds the options. The verb has those of batch jobs already. Without ``counts``, it copies rows."""
+    """Adds ``--follow`` and the stream options to a command that already has the batch job options.
+
+    ``counts`` is true for a command that emits counts, and false for one that copies rows.
+    """
     group = parser.group("streaming")
     if counts:
         group.add_argument("--follow", action="store_true", help="follow files or a topic, and print updated counts")
@@ -55,7 +58,7 @@ def add_follow(parser: Parser, *, counts: bool = True) -> None:
 
 
 def check_follows(arguments: argparse.Namespace) -> bool:
-    """Returns whether the verb follows files, when it has checked that its options fit together."""
+    """Returns whether ``--follow`` was given. Raises UsageError for options that do not apply in the chosen mode."""
     if not arguments.follow:
         for name in ("every", "state", "drain", *stream_options_of(arguments)):
             if getattr(arguments, name, None) not in (None, False) and name not in _OF_JOBS:
@@ -77,15 +80,16 @@ def check_follows(arguments: argparse.Namespace) -> bool:
 
 
 def follow(keys: KeyExtraction, arguments: argparse.Namespace) -> int:
-    """Counts until somebody ends it, and returns the exit status."""
+    """Counts words as a stream until it is stopped, and returns the exit status."""
     return run_stream(arguments, lambda spool: _sink_of(keys, _text_of(keys, arguments, spool), arguments))
 
 
 def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]) -> int:
-    """Runs the stream of a verb until somebody ends it, and returns the exit status.
+    """Runs a command as a stream until it is stopped, and returns the exit status.
 
     Args:
-        make_sink: gets a path at which it may spool standard input; empty: there is none.
+        make_sink: builds the stream and returns its sink. It receives a path for spooling standard input, which is
+            empty with ``--state``.
     """
     from mrcore.dataflow.executors import Local
     from mrcore.dataflow.readers.followed_tables import stream_state
@@ -93,26 +97,27 @@ def run_stream(arguments: argparse.Namespace, make_sink: Callable[[bytes], Sink]
     from mrcore.storage.intermediate.workdir import choose_tmp, temporary
 
     settle_output(arguments)
-    with contextlib.ExitStack() as opened:
-        how = {"state": arguments.state, "sync": "interval"}
+    with contextlib.ExitStack() as stack:
+        options = {"state": arguments.state, "sync": "interval"}
         spool = b""
         if arguments.state is None:
-            asked = None if arguments.tmp is None else os.fsencode(arguments.tmp)
-            work = opened.enter_context(temporary(choose_tmp(asked, small=True, option="--tmp")[0]))
-            how = {"state": work.file("state"), "sync": "none"}
+            requested_tmp = None if arguments.tmp is None else os.fsencode(arguments.tmp)
+            work = stack.enter_context(temporary(choose_tmp(requested_tmp, small=True, option="--tmp")[0]))
+            options = {"state": work.file("state"), "sync": "none"}
             spool = work.file("spool")
-        with stream_state(os.fsencode(how["state"])):
+        with stream_state(os.fsencode(options["state"])):
             sink = make_sink(spool)
-        # Each epoch costs a server or a store a request, so those have longer ones by default.
-        is_quick = "every" in arguments and not names_server(arguments.output) and not is_url(how["state"])
-        how |= {"epoch": "10ms"} if is_quick else {}
-        resources = Local(workers=arguments.workers or 1, memory=arguments.memory)
-        handle = stream_to(sink, resources, {**how, **stream_options_of(arguments)}, is_command=True)
+        # With a server or an object store, each epoch costs a request, so keep the longer default epoch.
+        uses_short_epochs = "every" in arguments and not names_server(arguments.output) and not is_url(options["state"])
+        options |= {"epoch": "10ms"} if uses_short_epochs else {}
+        executor = Local(workers=arguments.workers or 1, memory=arguments.memory)
+        handle = stream_to(sink, executor, {**options, **stream_options_of(arguments)}, is_command=True)
         _attend(handle, arguments)
     return 0
 
 
 def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -> Node:
+    """Returns the plan node that follows the input text: topics, growing files, or standard input via ``spool``."""
     from msgspec.structs import replace
 
     from mrcore.cli.jobs.graph_run import text_of, text_of_files
@@ -128,7 +133,7 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
     paths = scan.paths
     decoding = options_of(paths).decoding
     reads_files = "-" not in (paths or ("-",))
-    if reads_files and decoding in ("utf-16:strict", "utf-32:strict"):  # a stream goes by their byte order marks
+    if reads_files and decoding in ("utf-16:strict", "utf-32:strict"):  # a stream detects these by the byte order mark
         paths = like(paths, paths)
         paths.decoding = ""
     elif decoding and not is_read_by_lines(decoding):
@@ -149,6 +154,7 @@ def _text_of(keys: KeyExtraction, arguments: argparse.Namespace, spool: bytes) -
 
 
 def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> Sink:
+    """Returns the sink that counts the words of ``text``, and emits the changed counts every ``--every``."""
     from mrcore.dataflow.sink import Sink, in_memory, place_at
     from mrcore.plan.nodes import Changes, Counting, Group, Tokens, Write
     from mrcore.runtime.sinks.names import target_of
@@ -172,7 +178,7 @@ def _sink_of(keys: KeyExtraction, text: Node, arguments: argparse.Namespace) -> 
 
 
 def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
-    """Returns the end that sends the rows of changed counts. By default, the word is their key."""
+    """Returns the sink that writes changed counts to a topic or a table, keyed by word unless ``--output-key``."""
     from mrcore.cli.servers.datasets import server_sink
     from mrcore.dataflow.dataset import Dataset
     from mrcore.dataflow.expr.expressions import col
@@ -190,12 +196,12 @@ def _server_sink_of(words: Node, arguments: argparse.Namespace) -> Sink:
 
 
 def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:
-    """Runs the stream in a thread of its own, until it ends or nobody reads its output any more."""
+    """Runs the stream in a background thread, until it ends or the reader of standard output closes the pipe."""
     import select
 
-    readers = select.poll()
-    readers.register(1, 0)
-    arguments.requests.hold()  # until the thread runs, there is nothing to end
+    stdout_poll = select.poll()
+    stdout_poll.register(1, 0)
+    arguments.requests.hold()  # defer signals until there is a running stream to stop
     try:
         handle.start()
         arguments.requests.let_go()
@@ -204,7 +210,7 @@ def _attend(handle: StreamHandle, arguments: argparse.Namespace) -> None:
         while handle.status == "running":
             with contextlib.suppress(TimeoutError):
                 handle.wait(LOOK_S)
-            if arguments.output is None and readers.poll(0):  # also while there is nothing to print
+            if arguments.output is None and stdout_poll.poll(0):  # detects a closed pipe even when nothing is printed
                 handle.stop()
         arguments.is_drained = handle.wait().is_drained  # for the service
     except KeyboardInterrupt:

@@ -1,7 +1,8 @@
-"""Parses a command line by the rules of GNU's ``getopt_long``, for a command that stands in for a GNU tool.
+"""Parses a command line by the rules of GNU ``getopt_long``, for commands that replace a GNU tool.
 
-The options are those of an argparse parser, which also provides the help page and completion. argparse itself takes
-neither a value that starts with a dash, as in ``-t -``, nor an optional value only after ``=``.
+The options come from an argparse parser, which also provides the help page and completion. argparse cannot do the
+parsing itself: it supports neither values that start with a dash, as in ``-t -``, nor optional values that must be
+attached with ``=``.
 """
 
 from __future__ import annotations
@@ -18,15 +19,15 @@ if TYPE_CHECKING:
 
 
 def parse_gnu(
-    parser: Parser, words: Sequence[str], own: Collection[str], refused: Mapping[str, str], number_flag: str = ""
+    parser: Parser, words: Sequence[str], gnu_flags: Collection[str], refused: Mapping[str, str], number_flag: str = ""
 ) -> argparse.Namespace:
-    """Returns the arguments, with the operands as ``paths``.
+    """Parses ``words`` by GNU rules, and returns the arguments with the operands in ``paths``.
 
     Args:
-        own: the long options of the GNU tool. An abbreviation is looked up among them first, so that it keeps its
-            meaning when the command adds options.
-        refused: for each option of the tool that the command lacks, what to do instead. ``+`` stands for ``+NUMBER``.
-        number_flag: the option for which ``-NUMBER`` stands, if any.
+        gnu_flags: the long options of the GNU tool. Abbreviations are matched against these first, so that mrcore's
+            additional options do not change their meaning.
+        refused: a remedy for each option of the tool that mrcore does not support. The key ``+`` means ``+NUMBER``.
+        number_flag: the option that ``-NUMBER`` is short for, if any.
 
     Raises:
         UsageError: the command line is not valid.
@@ -34,7 +35,7 @@ def parse_gnu(
     arguments = parser.parse_args([])
     actions = parser._option_string_actions
     arguments.paths = []
-    left = iter(words)
+    remaining = iter(words)
 
     def action_of(flag: str) -> argparse.Action:
         if flag in refused:
@@ -43,26 +44,27 @@ def parse_gnu(
             parser.error(f"unknown option {shown(flag)}{did_you_mean(flag, actions) if flag[1] == '-' else ''}")
         return actions[flag]
 
-    for word in left:
+    for word in remaining:
         if word == "--":
-            arguments.paths += left
+            arguments.paths += remaining
         elif word.startswith("--"):
             name, equals, value = word.partition("=")
-            flag = _expand(parser, name, [*actions, *refused], own)
+            flag = _expand(parser, name, [*actions, *refused], gnu_flags)
             action = action_of(flag)
             if equals and action.nargs == 0:
                 parser.error(f"{flag} takes no value")
-            _apply(parser, arguments, action, flag, value if equals else None, left)
+            _apply(parser, arguments, action, flag, value if equals else None, remaining)
         elif word.startswith("-") and word != "-":
+            # A group of short options, such as -nr or -k3. One that takes a value consumes the rest of the word.
             rest = word[1:]
             while rest:
                 if number_flag and (digits := rest[: len(rest) - len(rest.lstrip("0123456789"))]):
-                    _apply(parser, arguments, actions[number_flag], number_flag, digits, left)
+                    _apply(parser, arguments, actions[number_flag], number_flag, digits, remaining)
                     rest = rest[len(digits) :]
                     continue
                 flag = f"-{rest[0]}"
                 action = action_of(flag)
-                _apply(parser, arguments, action, flag, None if action.nargs == 0 else rest[1:] or None, left)
+                _apply(parser, arguments, action, flag, None if action.nargs == 0 else rest[1:] or None, remaining)
                 rest = rest[1:] if action.nargs == 0 else ""
         elif "+" in refused and word.startswith("+") and word[1:2].isdecimal():
             parser.error(f"{shown(word)} is not supported: {refused['+']}")
@@ -71,22 +73,23 @@ def parse_gnu(
     return arguments
 
 
-def complete(parser: Parser, what: str, start: str, words: Collection[str]) -> str | None:
-    """Returns the word that ``start`` is or abbreviates; None if there is none.
+def complete(parser: Parser, description: str, prefix: str, words: Collection[str]) -> str | None:
+    """Returns the word that equals or uniquely starts with ``prefix``, or None if no word matches.
 
     Raises:
-        UsageError: it abbreviates several.
+        UsageError: the prefix is ambiguous.
     """
-    found = [start] if start in words else sorted({word for word in words if word.startswith(start)})
-    if len(found) > 1:
-        parser.error(f"ambiguous {what} {shown(start)!r}: write one of {', '.join(found)}")
-    return found[0] if found else None
+    matches = [prefix] if prefix in words else sorted({word for word in words if word.startswith(prefix)})
+    if len(matches) > 1:
+        parser.error(f"ambiguous {description} {shown(prefix)!r}: write one of {', '.join(matches)}")
+    return matches[0] if matches else None
 
 
-def _expand(parser: Parser, name: str, flags: Collection[str], own: Collection[str]) -> str:
+def _expand(parser: Parser, name: str, flags: Collection[str], gnu_flags: Collection[str]) -> str:
+    """Returns the long option that ``name`` abbreviates, preferring GNU's options, or ``name`` if there is none."""
     if name in flags:
         return name
-    return complete(parser, "option", name, own) or complete(parser, "option", name, flags) or name
+    return complete(parser, "option", name, gnu_flags) or complete(parser, "option", name, flags) or name
 
 
 def _apply(
@@ -95,16 +98,16 @@ def _apply(
     action: argparse.Action,
     flag: str,
     value: str | None,
-    left: Iterator[str],
+    remaining: Iterator[str],
 ) -> None:
-    """Stores one option. If it needs a value and has none attached, that is the next word, whatever it looks like."""
-    if value is None and action.nargs is None and (value := next(left, None)) is None:
+    """Stores one option. A required value that is not attached is the next word, even if that starts with a dash."""
+    if value is None and action.nargs is None and (value := next(remaining, None)) is None:
         parser.error(f"{flag} needs a value")
     if value is None:
         action(parser, arguments, action.const, flag)
         return
     if action.choices is not None:
-        value = complete(parser, f"value of {flag}", value, [str(one) for one in action.choices]) or value
+        value = complete(parser, f"value of {flag}", value, [str(choice) for choice in action.choices]) or value
     try:
         converted = parser._get_value(action, value)
         parser._check_value(action, converted)

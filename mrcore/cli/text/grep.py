@@ -54,6 +54,7 @@ _REFUSALS = {
     ("--group-separator", "--no-group-separator"): "remove the separators with mrcore grep -vx -e --",
 }
 _REFUSED = {flag: remedy for flags, remedy in _REFUSALS.items() for flag in flags}
+# The long options that mrcore adds to those of GNU grep.
 _OWN_FLAGS = (
     "--memory", "--output", "--output-compression", "--overwrite", "--raw-control-chars", "--store", "--verbose",
     "--workers", "--unicode", "--encoding", "--errors", "--help-all",
@@ -61,7 +62,7 @@ _OWN_FLAGS = (
 
 
 class _AppendNameRule(argparse._AppendAction):
-    """Appends to ``name_rules``, in which the order of ``--include`` and ``--exclude`` counts."""
+    """Collects ``--include`` and ``--exclude`` in one list, ``name_rules``, because their order matters."""
 
     def __call__(
         self, parser: argparse.ArgumentParser, arguments: argparse.Namespace, pattern: object, flag: str | None = None
@@ -70,7 +71,7 @@ class _AppendNameRule(argparse._AppendAction):
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore grep``."""
     about = "Print the lines that match a pattern. The options and the output are those of GNU grep -a with LC_ALL=C."
     parser = add_command(
         verbs,
@@ -141,7 +142,7 @@ def _add_output(parser: Parser) -> None:
         action="store_const",
         const="other names",
         dest="lists",
-        help="print only the names of the other files",
+        help="print only the names of the files without a selected line",
     )
     add("-q", "--silent", "--quiet", action="store_true", help="print nothing, and stop at the first selected line")
     add("-m", "--max-count", type=int, metavar="N", help="stop reading a file after N selected lines")
@@ -153,13 +154,20 @@ def _add_output(parser: Parser) -> None:
         dest="shows_names",
         help="print the file's name before each line (default for several files)",
     )
-    add("-h", "--no-filename", action="store_const", const=False, dest="shows_names", help="never do so")
+    add(
+        "-h",
+        "--no-filename",
+        action="store_const",
+        const=False,
+        dest="shows_names",
+        help="never print file names before lines",
+    )
     add("-A", "--after-context", type=int, metavar="N", help="also print N lines after each selected one")
-    add("-B", "--before-context", type=int, metavar="N", help="also print N lines before it")
+    add("-B", "--before-context", type=int, metavar="N", help="also print N lines before each selected one")
     add("-C", "--context", type=int, metavar="N", help="the default for both -A and -B; -3 means -C 3")
     add("-s", "--no-messages", action="store_true", help="do not report files that cannot be read")
     add("--output", metavar="PATH", help="write to this file, which appears only if there was no error")
-    add("--overwrite", action="store_true", help="replace that file if it exists")
+    add("--overwrite", action="store_true", help="replace the --output file if it exists")
     add_output_compression(group)
     add_raw_control_chars(group)
 
@@ -167,8 +175,8 @@ def _add_output(parser: Parser) -> None:
 def _add_input(parser: Parser) -> None:
     group = parser.group("input")
     add = group.add_argument
-    add("-r", "--recursive", action="store_true", help="follow no links in directories; the default PATH is .")
-    add("-R", "--dereference-recursive", action="store_true", help="like -r, but follow all links")
+    add("-r", "--recursive", action="store_true", help="skip symlinks in directories; the default PATH is .")
+    add("-R", "--dereference-recursive", action="store_true", help="like -r, but follow all symlinks")
     add("--include", action=_AppendNameRule, metavar="GLOB", help="search only the files whose name matches")
     add("--exclude", action=_AppendNameRule, metavar="GLOB", help="skip the files whose name matches")
     add("--exclude-dir", action="append", default=[], metavar="GLOB", help="skip the directories whose name matches")
@@ -178,6 +186,7 @@ def _add_input(parser: Parser) -> None:
 
 
 def _add_ignored(parser: Parser) -> None:
+    """Adds the GNU grep options that are accepted for compatibility but have no effect."""
     add = parser.group("compatibility").add_argument
     add("-a", "--text", action="store_true", help="ignored: all files are searched as text")
     add("-U", "--binary", action="store_true", help="ignored: CR is always an ordinary byte")
@@ -187,9 +196,9 @@ def _add_ignored(parser: Parser) -> None:
 
 
 def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
-    """Returns the arguments of the words after ``grep``, with the patterns among them in ``regexp``.
+    """Parses and validates the words after ``mrcore grep``.
 
-    ``links`` says which links in a directory are followed.
+    In the result, ``regexp`` has the patterns, and ``links`` selects which symlinks in directories are followed.
     """
     flags = [*parser._option_string_actions, *_REFUSED]
     arguments = parse_gnu(parser, words, [flag for flag in flags if flag not in _OWN_FLAGS], _REFUSED, "-C")
@@ -214,7 +223,7 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore grep``. Returns 0 if a line was selected, 1 if none was, and 2 after an error."""
     from mrcore.cli.text.grep_run import run_grep
 
     has_selected, has_failed = run_grep(arguments, closed)

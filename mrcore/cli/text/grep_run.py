@@ -34,7 +34,7 @@ _UNICODE_REMEDY = "add --unicode to match characters, or set LC_ALL=C"
 
 
 def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, bool]:
-    """Does what the arguments say. Returns whether a line was selected, and whether an error counts as a failure."""
+    """Runs the search and writes its output. Returns (whether a line was selected, whether the command failed)."""
     operands = [os.fsencode(path) for path in arguments.paths] or ([] if arguments.recursive else [STDIN])
     if 0 in closed and (STDIN in operands or "-" in arguments.pattern_files):
         raise InputError("cannot read: standard input: it is closed")
@@ -64,7 +64,7 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
     search = FileSearch(matcher, selection, threads=threads, budget=budget)
     sources: Iterable[Source] = _decoded(find_sources(operands, _listing_of(arguments, layout)), decoding)
     if arguments.output is not None:
-        sources = list(sources)  # before the unfinished output is in a folder that is searched
+        sources = list(sources)  # list now, before the partial output file appears in a searched directory
     report = Report(layout, selection, files.handle, search.plan.context_bytes)
     with contextlib.closing(search.pieces(sources)) as batches:
         _write(report.output(batches), arguments, lambda: not files.has_failed)
@@ -72,6 +72,7 @@ def run_grep(arguments: argparse.Namespace, closed: set[int]) -> tuple[bool, boo
 
 
 def _layout_of(arguments: argparse.Namespace, operand_count: int) -> Layout:
+    """Returns what grep prints (lines, matches, counts, file names or nothing), with its prefixes and context."""
     layout = Layout(shows_names=arguments.shows_names, shows_numbers=arguments.line_number)
     if arguments.shows_names is None and operand_count > 1:
         layout = layout._replace(shows_names=True)
@@ -92,6 +93,7 @@ def _layout_of(arguments: argparse.Namespace, operand_count: int) -> Layout:
 
 
 def _query_of(arguments: argparse.Namespace, layout: Layout) -> Query:
+    """Returns the search query: the patterns from the command line and from ``-f`` files, and how to match them."""
     patterns = [line for text in arguments.regexp for line in os.fsencode(text).split(b"\n")]
     for path in map(os.fsencode, arguments.pattern_files):
         with open_input(path) as fd, reading(path), open(fd, "rb", closefd=False) as file:
@@ -107,7 +109,10 @@ def _query_of(arguments: argparse.Namespace, layout: Layout) -> Query:
 
 
 def _has_utf8_locale() -> bool:
-    """Whether the user has chosen one. In the C locale, Python sets LC_CTYPE=C.UTF-8 in ``os.environ`` (PEP 538)."""
+    """Whether the user selected a UTF-8 locale.
+
+    Reads the original environment, because in the C locale Python sets LC_CTYPE=C.UTF-8 in ``os.environ`` (PEP 538).
+    """
     try:
         with open("/proc/self/environ", "rb") as file:
             variables = dict([entry.partition(b"=")[::2] for entry in file.read().split(b"\0")])
@@ -118,13 +123,14 @@ def _has_utf8_locale() -> bool:
 
 
 def _decoded(sources: Iterable[Source], decoding: str) -> Iterator[Source]:
+    """Yields the sources, each set to be decoded with ``decoding``."""
     for source in sources:
         source.encoding = decoding
         yield source
 
 
 def _selects_nothing(query: Query, layout: Layout, *, is_inverted: bool) -> bool:
-    """Whether that is obvious from the options."""
+    """Whether the options alone show that no line can be selected, as with ``-m 0``."""
     if not query.patterns:
         return not is_inverted or not layout.count_max
     return not layout.count_max or (is_inverted and query.extent == "part" and not any(query.patterns))
@@ -135,9 +141,10 @@ def _is_one_file(operand: bytes) -> bool:
 
 
 def _listing_of(arguments: argparse.Namespace, layout: Layout) -> Listing:
+    """Returns the rules that determine which files are searched."""
     output = None
     if arguments.output is None and layout.prints in ("lines", "matches") and layout.count_max > 1:
-        status = os.fstat(1)  # reading what it prints, the search would never end
+        status = os.fstat(1)  # identify the output file, because searching it would never end
         output = (status.st_dev, status.st_ino) if stat.S_ISREG(status.st_mode) else None
     return Listing(
         name_rules=[(os.fsencode(pattern), includes) for pattern, includes in arguments.name_rules],
@@ -155,10 +162,10 @@ def _note(text: str) -> None:
 
 
 class _FileResults:
-    """Reports the files that had trouble, and leaves standard input where the next command expects it.
+    """Reports per-file errors, and positions standard input for the next command that reads it.
 
     Attributes:
-        input_offset: of standard input, if that is a file.
+        input_offset: the offset of standard input if it is a regular file, otherwise None.
     """
 
     def __init__(self, arguments: argparse.Namespace, *, reads_standard_input: bool) -> None:
@@ -170,6 +177,7 @@ class _FileResults:
             self.input_offset = os.lseek(standard_input.descriptor(), 0, os.SEEK_CUR)
 
     def handle(self, result: FileResult) -> None:
+        """Handles one searched file: prints its error or format note, and advances standard input past it."""
         source = result.source
         if result.error is not None:
             self.has_failed = True
@@ -185,7 +193,7 @@ class _FileResults:
 
 
 def _leave_input(start: int, lines: int | None) -> int:
-    """Moves the offset of standard input so many lines behind ``start``, or else to the end. Returns that offset."""
+    """Seeks standard input to ``lines`` lines after ``start``, or to its end if None. Returns the new offset."""
     fd = standard_input.descriptor()
     while lines is not None and (text := os.pread(fd, _READ_BYTES, start)):
         if (count := text.count(b"\n")) >= lines:
@@ -196,11 +204,11 @@ def _leave_input(start: int, lines: int | None) -> int:
 
 
 def _write(pieces: Iterable[bytes], arguments: argparse.Namespace, is_complete: Callable[[], bool]) -> None:
-    """Writes the output. A file appears only if it ``is_complete`` in the end."""
+    """Writes grep's output. An ``--output`` file is committed only if ``is_complete()`` is true at the end."""
     if arguments.output is None and arguments.output_compression in ("auto", "none"):
         if not arguments.silent:
             write_pieces(pieces, is_raw=arguments.raw_control_chars)
-        else:  # it prints nothing, so standard output may be closed
+        else:  # -q prints nothing, so standard output may be closed
             list(pieces)
         return
     from mrcore.formats.text.text_encoder import TextEncoder

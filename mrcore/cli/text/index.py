@@ -14,7 +14,7 @@ mrcore index --counts --lower --tokenizer ascii 'src/**/*.c'
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore index``."""
     parser = add_verb(
         verbs,
         "index [options] [PATH ...]",
@@ -30,7 +30,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore index`` and returns the exit status."""
     from mrcore.cli.jobs.graph_run import run_native, text_of
     from mrcore.plan.nodes import Group, Postings, Tokens
 

@@ -16,7 +16,7 @@ mrcore ngrams -n 1-3 --lower --min-count 10 -o ngrams/ corpus/
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore ngrams``."""
     about = "Count n-grams: N consecutive words of a line, joined by spaces. Print 'ngram TAB count', sorted bytewise."
     parser = add_verb(verbs, "ngrams [options] [PATH ...]", "count sequences of words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
@@ -29,7 +29,7 @@ def add_parser(verbs: Commands) -> None:
 
 
 def parse_range(text: str) -> tuple[int, int]:
-    """Returns the least and the most words that ``2`` or ``1-3`` stands for.
+    """Parses an n-gram length such as ``2`` or ``1-3`` into (minimum, maximum).
 
     Raises:
         UsageError: the text has neither form.
@@ -41,7 +41,7 @@ def parse_range(text: str) -> tuple[int, int]:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore ngrams`` and returns the exit status."""
     import msgspec
 
     from mrcore.cli.text.wordcount import count

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.formats.text.line_order import LineOrder
 
 TROUBLE = 2
-"""The exit status of every failure, because 1 means that ``-c`` has found disorder."""
+"""The exit status of every failure, because 1 means that ``-c`` found the input unsorted."""
 
 _EXAMPLES = """\
 mrcore sort names.txt
@@ -40,7 +40,7 @@ FILE is a file, or - for standard input. Compressed files are decompressed. With
 on a worker and cluster:NAME is a cluster dataset.
 
 The SIZE of -S is in KiB, unless it ends in b, K, M, G, T, P, E or % (of physical memory). The exit status is 1 if -c or
--C finds disorder, and 2 after an error.
+-C finds a line out of order, and 2 after an error.
 """
 _ORDERINGS = {
     "b": ("--ignore-leading-blanks", "skip blanks at the start of a key"),
@@ -85,7 +85,7 @@ _UNITS = "bKMGTPE"
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore sort``."""
     about = "Sort lines. The options and the output are those of GNU sort with LC_ALL=C."
     parser = add_command(
         verbs,
@@ -102,7 +102,7 @@ def add_parser(verbs: Commands) -> None:
     parser.add_argument("paths", nargs="*", metavar="FILE", default=[], help="input files (default: standard input)")
     add = parser.common.add_argument
     add("-k", "--key", action="append", default=[], metavar="KEY", help="sort by this key; repeat it to break ties")
-    add("-t", "--field-separator", action="append", metavar="CHAR", help="between fields (default: runs of blanks)")
+    add("-t", "--field-separator", action="append", metavar="CHAR", help="field separator (default: runs of blanks)")
     add("-u", "--unique", action="store_true", help="keep only the first of the lines with equal keys")
     add("-s", "--stable", action="store_true", help="keep lines with equal keys in input order")
     add(
@@ -114,7 +114,7 @@ def add_parser(verbs: Commands) -> None:
         help="a file to replace, which may be an input; or DIR/ for ordered part files (default: standard output)",
     )
     add("-S", "--buffer-size", action="append", metavar="SIZE", help="memory budget (default: half of available)")
-    add("-T", "--temporary-directory", dest="tmp", metavar="DIR", help="for temporary files (default: $TMPDIR or /tmp)")
+    add("-T", "--temporary-directory", dest="tmp", metavar="DIR", help="temporary directory (default: $TMPDIR or /tmp)")
     add("--parallel", type=int, metavar="N", help="use at most N worker processes (default: cores)")
     add("--version", action="version", version=f"mrcore {__version__}")
     _add_orderings(parser)
@@ -174,15 +174,15 @@ def _add_files(parser: Parser) -> None:
 
 
 def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
-    """Returns the arguments of the words after ``sort``."""
+    """Parses and validates the words after ``mrcore sort``."""
     arguments = parse_gnu(parser, words, _GNU_FLAGS, _REFUSED)
     arguments.output = _only(arguments.outputs, "multiple output files: give -o once")
-    checks = ["quiet" if how == "silent" else how for how in arguments.check or ()]
+    checks = ["quiet" if mode == "silent" else mode for mode in arguments.check or ()]
     arguments.check = _only(checks, "options '-cC' are incompatible: remove one")
     arguments.buffer_size = max(map(_buffer_bytes, arguments.buffer_size or ()), default=None)
-    for flag, least in ("--parallel", 1), ("--batch-size", 2), ("--record-size", 1):
-        if (number := getattr(arguments, flag[2:].replace("-", "_"))) is not None and number < least:
-            raise UsageError(f"{flag} out of range: {number}: write {least} or more")
+    for flag, minimum in ("--parallel", 1), ("--batch-size", 2), ("--record-size", 1):
+        if (number := getattr(arguments, flag[2:].replace("-", "_"))) is not None and number < minimum:
+            raise UsageError(f"{flag} out of range: {number}: write {minimum} or more")
     arguments.decoding = decoding_in(arguments)
     if arguments.decoding and arguments.record_size:
         raise UsageError("--record-size counts bytes, which --encoding and --errors would change: remove them")
@@ -201,11 +201,12 @@ def _only(values: Sequence[str] | None, conflict: str) -> str | None:
 
 
 def _buffer_bytes(text: str) -> int:
-    found = re.fullmatch(r"\s*\+?(\d{1,30}|(?=[A-Za-z]))([bkKmMgGtTPE%]?)", text, re.ASCII)
-    if found is None:
+    """Parses a ``-S`` size such as ``512M`` or ``25%`` into bytes. As in GNU sort, the default unit is KiB."""
+    match = re.fullmatch(r"\s*\+?(\d{1,30}|(?=[A-Za-z]))([bkKmMgGtTPE%]?)", text, re.ASCII)
+    if match is None:
         raise UsageError(f"invalid -S argument {shown(text)!r}: write a whole number and a unit, such as 512M or 25%")
-    number = int(found[1] or 1)
-    unit = found[2] or "K"
+    number = int(match[1] or 1)
+    unit = match[2] or "K"
     if unit == "%":
         size = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") * number // 100
     else:
@@ -216,13 +217,14 @@ def _buffer_bytes(text: str) -> int:
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore sort`` and returns the exit status."""
     from mrcore.cli.text.sort_run import run_sort
 
     return run_sort(_order_of(arguments), arguments, closed)
 
 
 def _order_of(arguments: argparse.Namespace) -> LineOrder:
+    """Returns the sort order defined by the key, ordering and record options."""
     from mrcore.formats.text.sort_options import line_order, separator_byte
 
     if len({separator_byte(text) for text in arguments.field_separator or ()}) > 1:

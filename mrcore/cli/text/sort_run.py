@@ -40,14 +40,14 @@ DISORDER = 1
 
 _SPELLING = COMMAND._replace(single="", tmp="-T")
 _BLOCK_BYTES = 256 << 10
-_BUDGET_LEAST = 16 * config.MIB  # to which a smaller -S is raised
-# the memory of a sort in this process, for each byte of text and for each line
+_BUDGET_LEAST = 16 * config.MIB  # a smaller -S is raised to this
+# The memory that an in-process sort needs: copies of the text, plus a fixed number of bytes per line.
 _TEXT_COPIES = 4
 _LINE_BYTES = 64
 
 
 def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Does what the arguments say, and returns the exit status."""
+    """Resolves the inputs, then sorts, merges or checks them. Returns the exit status."""
     _check_output(arguments)
     names = [os.fsencode(path) for path in arguments.paths or ["-"]]
     if arguments.files0_from is not None:
@@ -66,6 +66,7 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
 
 
 def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: argparse.Namespace) -> int:
+    """Picks and runs a strategy: a check, a merge, an in-memory sort or a job. Returns the exit status."""
     raw = arguments.compression == "none"
     if arguments.check:
         return _check(order, inputs, arguments.decoding, is_quiet=arguments.check == "quiet")
@@ -84,9 +85,9 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
         spooled_bytes = 0
         pipes = [source.path for source in inputs if source.is_stream]
         if pipes and arguments.resume:
-            what = f"--resume cannot read a pipe again: {shown(pipes[0])}"
-            raise UsageError(f"{what}: save it as a file, or remove --resume")
-        if pipes and not arguments.dry_run and arguments.executor == "local":  # a job on a cluster refuses them
+            problem = f"--resume cannot read a pipe again: {shown(pipes[0])}"
+            raise UsageError(f"{problem}: save it as a file, or remove --resume")
+        if pipes and not arguments.dry_run and arguments.executor == "local":  # cluster jobs reject pipes
             from mrcore.formats.discovery.spool import Spool
 
             tmp = None if arguments.tmp is None else os.fsencode(arguments.tmp)
@@ -108,6 +109,7 @@ def _sort(order: LineOrder, paths: Operands, inputs: list[Input], arguments: arg
 
 
 def _check_output(arguments: argparse.Namespace) -> None:
+    """Validates ``-o`` and the options that depend on the kind of output."""
     output = arguments.output
     if output == "":
         raise UsageError("empty output path: name a file with -o")
@@ -130,6 +132,7 @@ def _has_parts(arguments: argparse.Namespace) -> bool:
 
 
 def _budget_of(arguments: argparse.Namespace) -> int:
+    """Returns the memory budget in bytes: ``--memory``, else ``-S`` (clamped), else half of available memory."""
     if arguments.memory is not None:
         return config.parse_size(arguments.memory)
     if arguments.buffer_size is not None:
@@ -141,7 +144,7 @@ def _budget_of(arguments: argparse.Namespace) -> int:
 
 
 def _read_names(path: bytes) -> list[bytes]:
-    """Returns the names in the file of ``--files0-from``."""
+    """Returns the NUL-terminated file names listed in the ``--files0-from`` file."""
     with local_copy(path, must_exist=True) as copy, open_input(copy) as fd, reading(path):
         text = b"".join(iter(lambda: os.read(fd, _BLOCK_BYTES), b""))
     if not text:
@@ -149,8 +152,8 @@ def _read_names(path: bytes) -> list[bytes]:
     names = text.removesuffix(b"\0").split(b"\0")
     for number, name in enumerate(names, 1):
         if name in (b"", STDIN):
-            what = "'-' is not allowed as a file name" if name else "invalid zero-length file name"
-            raise InputError(f"{what}: {shown(path)}, name {number}: remove it from the list")
+            problem = "'-' is not allowed as a file name" if name else "invalid zero-length file name"
+            raise InputError(f"{problem}: {shown(path)}, name {number}: remove it from the list")
     return names
 
 
@@ -172,56 +175,61 @@ def _blocks(source: Input, order: LineOrder, decoding: str) -> Generator[memoryv
 
 
 def _reader(fd: int, source: Input) -> Reading:
-    """Returns what reads a file up to the size that it was found with, or a stream to its end."""
+    """Returns a ``readinto``-style function that reads an input, decompressing it if needed.
+
+    A file is read up to the size that it had when it was listed, and a pipe to its end.
+    """
     head = b""
-    left = source.size
-    packing = source.packing
+    remaining = source.size
+    compression = source.packing
     read_more = reader_from(fd) or (lambda view: os.readv(fd, [view]))
-    if left is None and not source.raw:
-        while len(head) < HEAD_BYTES and (more := os.read(fd, HEAD_BYTES - len(head))):
-            head += more
-        packing = compression_of(source.path, head)
-        left = len(head) if len(head) < HEAD_BYTES else None  # a terminal reports its end only once
+    if remaining is None and not source.raw:
+        # A pipe cannot be rewound, so keep the bytes that are read to detect its compression.
+        while len(head) < HEAD_BYTES and (data := os.read(fd, HEAD_BYTES - len(head))):
+            head += data
+        compression = compression_of(source.path, head)
+        remaining = len(head) if len(head) < HEAD_BYTES else None  # a terminal reports its end only once
 
     def read(view: memoryview) -> int:
-        nonlocal head, left
+        nonlocal head, remaining
         if count := min(len(head), len(view)):
             view[:count] = head[:count]
             head = head[count:]
-        elif left != 0:
-            count = read_more(view[:left])
-        left = None if left is None else left - count
+        elif remaining != 0:
+            count = read_more(view[:remaining])
+        remaining = None if remaining is None else remaining - count
         return count
 
-    if not packing:
+    if not compression:
         return read
     from mrcore.formats.codecs.decompression import Decompressor
 
-    return Decompressor(read, packing, source.path, looks=False).readinto
+    return Decompressor(read, compression, source.path, looks=False).readinto
 
 
 def _check(order: LineOrder, inputs: Sequence[Input], decoding: str, *, is_quiet: bool) -> int:
+    """Checks that the input is sorted, for ``-c`` and ``-C``. Returns 0 if it is, and otherwise 1."""
     from mrcore.engine.text.sorted_lines import first_disorder
 
     if len(inputs) != 1:
-        raise UsageError(f"-c and -C check one file, but the operand stands for {len(inputs):,}: name one")
+        raise UsageError(f"-c and -C check one file, but the operand expands to {len(inputs):,} files: name one")
     with contextlib.closing(_blocks(inputs[0], order, decoding)) as blocks:
-        found = first_disorder(order, blocks)
-    if found is None:
+        disorder = first_disorder(order, blocks)
+    if disorder is None:
         return 0
     if not is_quiet:
         from mrcore.base.terminal import escape_pieces, needs_escapes
 
-        text = b"sort: %s:%d: disorder: %s%c" % (shown_name(inputs[0].path), *found, order.terminator)
-        with contextlib.suppress(OSError), open(2, "wb", closefd=False) as errors:
-            errors.writelines(escape_pieces([text]) if needs_escapes(2) else [text])
+        text = b"sort: %s:%d: disorder: %s%c" % (shown_name(inputs[0].path), *disorder, order.terminator)
+        with contextlib.suppress(OSError), open(2, "wb", closefd=False) as stderr:
+            stderr.writelines(escape_pieces([text]) if needs_escapes(2) else [text])
     return DISORDER
 
 
 def _read_small(
     inputs: Sequence[Input], order: LineOrder, decoding: str, bytes_max: int, budget: int
 ) -> list[bytes] | None:
-    """Returns the text of each input; None if that is more than ``bytes_max``, or sorting it exceeds the budget."""
+    """Reads all inputs into memory, or returns None if they exceed ``bytes_max`` or sorting exceeds ``budget``."""
     if sum(source.bytes for source in inputs) > bytes_max:
         return None
     texts = list[bytes]()
@@ -237,13 +245,14 @@ def _read_small(
             texts.append(b"".join(pieces))
     copies = _TEXT_COPIES + len(order.keys)
     line_bytes = _LINE_BYTES * (1 + len(order.keys))
-    if size * (copies + line_bytes) <= budget:  # even if all lines are empty, so they need not be counted
+    if size * (copies + line_bytes) <= budget:  # fits even with one line per byte, so skip counting lines
         return texts
     lines = size // order.record_size if order.record_size else sum(text.count(order.terminator) for text in texts)
     return texts if size * copies + lines * line_bytes <= budget else None
 
 
 def _write(blocks: Iterable[bytes], arguments: argparse.Namespace) -> None:
+    """Writes sorted blocks to standard output or to the ``-o`` file, which is rolled back on failure."""
     if arguments.output is None and arguments.output_compression in ("auto", "none"):
         write_pieces(blocks, is_raw=arguments.raw_control_chars)
         return
@@ -269,6 +278,7 @@ def _compressed(blocks: Iterable[bytes], compression: str) -> Iterator[bytes]:
 
 
 def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
+    """Returns the sink for standard output or a single ``-o`` file. An existing file is replaced, as in GNU sort."""
     from mrcore.runtime.sinks.names import single_sink, target_of
     from mrcore.runtime.sinks.replacing import ReplacingSink
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
@@ -294,7 +304,10 @@ def _single_sink(arguments: argparse.Namespace) -> FileSink | DescriptorSink:
 def _run_job(
     order: LineOrder, paths: Operands, arguments: argparse.Namespace, held_bytes: int, spooled_bytes: int
 ) -> None:
-    """Sorts by a job. Copies of pipes have taken ``held_bytes`` of its memory, and ``spooled_bytes`` of its disk."""
+    """Sorts the input as a job.
+
+    Buffered piped input already uses ``held_bytes`` of the memory budget and ``spooled_bytes`` of the disk budget.
+    """
     arguments.paths = list(paths)
     arguments.single = not _has_parts(arguments)
     from mrcore.cli.arguments.options import options_of
@@ -320,7 +333,7 @@ def _run_job(
 
 
 def _job_sink(arguments: argparse.Namespace) -> tuple[Sink, str]:
-    """Returns where the result goes, and its compression."""
+    """Returns the sink of a sort job, and the output's compression."""
     if arguments.single:
         sink = _single_sink(arguments)
         return sink, sink.compression
@@ -332,16 +345,19 @@ def _job_sink(arguments: argparse.Namespace) -> tuple[Sink, str]:
 
 
 def _fitted(graph: StageGraph, options: Options, arguments: argparse.Namespace) -> Options:
-    """Applies ``--parallel`` and ``-S``, which never fail: first the workers are reduced, then the budget is raised."""
+    """Returns options under which the job fits its memory budget, treating ``--parallel`` and ``-S`` as hints.
+
+    First reduces the number of workers, then raises the budget, up to the available memory.
+    """
     from mrcore.plan.options import WORKERS_MAX
     from mrcore.plan.physical.sizing import size_graph
 
-    is_bound = arguments.parallel is not None and options.workers is None
-    if is_bound:
+    has_worker_limit = arguments.parallel is not None and options.workers is None
+    if has_worker_limit:
         options = options._replace(workers=min(arguments.parallel, WORKERS_MAX))
-    if arguments.memory is not None or (options.memory is None and not is_bound):
+    if arguments.memory is not None or (options.memory is None and not has_worker_limit):
         return options
-    while is_bound and options.workers is not None and options.workers > 1:
+    while has_worker_limit and options.workers is not None and options.workers > 1:
         with contextlib.suppress(BudgetError):
             size_graph(graph, options)
             return options

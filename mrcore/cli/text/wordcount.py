@@ -22,7 +22,7 @@ mrcore wordcount --follow --every 1s app.log
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the verbs."""
+    """Registers ``mrcore wordcount`` and ``mrcore top``."""
     about = "Count words exactly and print 'word TAB count' lines, sorted bytewise by word."
     parser = add_verb(verbs, "wordcount [options] [PATH ...]", "count words", _EXAMPLES, about=about)
     parser.set_defaults(run=run)
@@ -31,30 +31,30 @@ def add_parser(verbs: Commands) -> None:
     add_topic_input(parser)
     add_server_output(parser)
     add_follow(parser)
-    best = add_verb(
+    top_parser = add_verb(
         verbs,
         "top [options] K [PATH ...]",
         "print the most frequent words",
         "mrcore top 20 book.txt",
         about="Print the K most frequent words as 'word TAB count' lines, sorted by count, then word.",
     )
-    best.set_defaults(run=run, min_count=1, follow=False, every=None, state=None)
-    best.add_argument("top", type=int, metavar="K", help="number of words")
-    add_keys(best)
-    add_common(best, parts=False)
-    add_topic_input(best)
-    add_server_output(best)
+    top_parser.set_defaults(run=run, min_count=1, follow=False, every=None, state=None)
+    top_parser.add_argument("top", type=int, metavar="K", help="number of words")
+    add_keys(top_parser)
+    add_common(top_parser, parts=False)
+    add_topic_input(top_parser)
+    add_server_output(top_parser)
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Runs the verb and returns the exit status."""
+    """Runs ``mrcore wordcount`` or ``mrcore top``, and returns the exit status."""
     if check_follows(arguments):
         return follow(keys_of(arguments), arguments)
     return count(keys_of(arguments), arguments, closed)
 
 
 def count(keys: KeyExtraction, arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Counts the keys of a text, and prints the counts that the arguments of :func:`add_selection` select.
+    """Counts the input's words or n-grams, and writes the counts selected by ``--min-count`` and ``--top``.
 
     Returns the exit status.
     """

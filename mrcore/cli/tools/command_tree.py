@@ -1,6 +1,6 @@
-"""Reads verbs, actions, options and their possible values from the parsers, for shell completion.
+"""Extracts commands, subcommands, options and their possible values from the parsers, for shell completion.
 
-The choices of an argument say what its value may be. If it has none, its metavar does: :data:`KINDS` has an entry for
+An argument's ``choices`` determine its completions. Without choices, its metavar does: :data:`KINDS` has an entry for
 each metavar.
 """
 
@@ -47,14 +47,14 @@ WORDS = {"SIZE|file": ("file",), "START": ("earliest", "latest")}  # fixed words
 
 
 class Value(NamedTuple):
-    """What the value of an option or an argument may be."""
+    """The completions for a value: a kind such as ``FILE``, or a list of fixed words."""
 
     kind: str
     words: tuple[str, ...] = ()
 
 
 class Flag(NamedTuple):
-    """An option."""
+    """An option of a command, with its spellings and its help text."""
 
     names: tuple[str, ...]
     about: str
@@ -63,16 +63,16 @@ class Flag(NamedTuple):
 
 
 class Command(NamedTuple):
-    """``mrcore`` itself, a verb, or an action of a verb."""
+    """``mrcore`` itself, a command, or a subcommand."""
 
     path: tuple[str, ...]
     about: str
     flags: tuple[Flag, ...]
-    places: tuple[Value, ...]  # the arguments; the last one stands for all further ones
+    places: tuple[Value, ...]  # the positional arguments; the last entry also covers any further ones
 
 
 def commands(parser: argparse.ArgumentParser) -> Iterator[Command]:
-    """Yields all commands of the whole parser, each before those below it."""
+    """Yields all commands of the top-level parser, each before its subcommands."""
     verbs = tuple(below(parser))
     yield from _commands((), "", parser, verbs)
 
@@ -80,7 +80,8 @@ def commands(parser: argparse.ArgumentParser) -> Iterator[Command]:
 def _commands(
     path: tuple[str, ...], about: str, parser: argparse.ArgumentParser, verbs: tuple[str, ...]
 ) -> Iterator[Command]:
-    inner = below(parser)
+    """Yields the command that ``parser`` parses, and then all of its subcommands recursively."""
+    subparsers = below(parser)
     flags = tuple(
         Flag(
             tuple(action.option_strings),
@@ -91,17 +92,17 @@ def _commands(
         for action in parser._actions
         if action.option_strings
     )
-    places = [value_of(action, verbs) for action in parser._actions if not action.option_strings]
-    yield Command(path, about, flags, (Value(VERB, tuple(inner)),) if inner else tuple(places))
+    positionals = [value_of(action, verbs) for action in parser._actions if not action.option_strings]
+    yield Command(path, about, flags, (Value(VERB, tuple(subparsers)),) if subparsers else tuple(positionals))
     for action in parser._actions:
         if isinstance(action, argparse._SubParsersAction):
-            abouts = {choice.dest: _plain(choice.help) for choice in action._choices_actions}
-            for name, one in inner.items():
-                yield from _commands((*path, name), abouts.get(name, ""), one, verbs)
+            summaries = {choice.dest: _plain(choice.help) for choice in action._choices_actions}
+            for name, subparser in subparsers.items():
+                yield from _commands((*path, name), summaries.get(name, ""), subparser, verbs)
 
 
 def value_of(action: argparse.Action, verbs: tuple[str, ...]) -> Value:
-    """Returns what the value of an option or an argument may be.
+    """Returns the completions for the value of an option or a positional argument.
 
     Raises:
         KeyError: :data:`KINDS` lacks its metavar.
@@ -120,4 +121,5 @@ def value_of(action: argparse.Action, verbs: tuple[str, ...]) -> Value:
 
 
 def _plain(text: str | None) -> str:
+    """Returns a help text without argparse's escaping of percent signs."""
     return (text or "").replace("%%", "%")

@@ -1,6 +1,6 @@
 """``mrcore completion``: prints scripts for bash, zsh and fish, which are generated from the parsers.
 
-The scripts do not call mrcore. Job IDs are names of folders, which the shell can list quickly.
+The scripts do not call mrcore. Job IDs are directory names, which the shell can list quickly.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ mrcore completion fish > ~/.config/fish/completions/mrcore.fish
 
 
 def add_parser(verbs: Commands) -> None:
-    """Adds the command."""
+    """Registers ``mrcore completion``."""
     parser = add_command(verbs, "completion SHELL", "print a shell completion script", _EXAMPLES)
     parser.set_defaults(run=run)
     parser.add_argument("shell", choices=SHELLS, metavar="SHELL", help="bash, zsh or fish")
 
 
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
-    """Prints the script."""
+    """Prints the completion script for the requested shell."""
     from mrcore.cli.tools.command_tree import commands
     from mrcore.cli.tools.completion_scripts import script
 
