@@ -28,15 +28,15 @@ mrcore grep -oE 'user=[a-z0-9]+' logs/*.gz
 mrcore grep -F -w -f ids.txt --output found.txt s3://bucket/logs/
 """
 _NOTES = """\
-PATTERN is a basic regular expression, unless -E or -F is given. Each of its lines is a pattern of its own. Text is
-matched byte by byte, so -i, -w and classes such as [[:alpha:]] know only ASCII. With --unicode or --encoding it is
-matched by characters, as with LC_ALL=C.UTF-8. Back-references are not supported. Most patterns of characters, and those
-with a large automaton, such as 'a.{30}b.*c', need RE2 from the extra arrow; -o is then refused if RE2 could miss the
-longest match. A search for the bytes of plain text needs no extra, however much of it there is.
+PATTERN is a basic regular expression, unless -E or -F is given. Each of its lines is a separate pattern. Text is
+matched byte by byte, so -i, -w and classes such as [[:alpha:]] cover only ASCII. With --unicode or --encoding it is
+matched by characters, as with LC_ALL=C.UTF-8. Back-references are not supported. Most Unicode patterns, and those with
+a large automaton, such as 'a.{30}b.*c', need RE2 from the 'arrow' extra; -o is then rejected if RE2 could miss the
+longest match. A bytewise search for any number of fixed strings needs no extra.
 
 PATH is a file, a directory, a quoted glob, a URL, or - for standard input. Compressed files are decompressed. A
-directory stands for all files below it, in the order of their paths, and by default for links to files. Files are
-searched in parallel, and so are the parts of a large one; the output is in input order.
+directory is searched recursively in path order, by default including symlinks to files. Files are searched in parallel,
+and so are the parts of a large file; the output is in input order.
 
 The exit status is 0 if a line was selected, 1 if none was, and 2 after an error, unless -q has found a line. A file
 that cannot be read does not stop the search of the others.
@@ -215,7 +215,12 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
     prints_matches = arguments.only_matching and not (arguments.count or arguments.lists or arguments.silent)
     if prints_matches and any(number is not None for number in contexts.values()):
         raise UsageError("-o is not supported with -A, -B or -C, because it prints no context: remove one of them")
-    arguments.links = "all" if arguments.dereference_recursive else "none" if arguments.recursive else "files"
+    if arguments.dereference_recursive:
+        arguments.links = "all"
+    elif arguments.recursive:
+        arguments.links = "none"
+    else:
+        arguments.links = "files"
     arguments.recursive |= arguments.dereference_recursive
     if arguments.output == "":
         raise UsageError("empty output path: name a file with --output")
@@ -227,4 +232,6 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.cli.text.grep_run import run_grep
 
     has_selected, has_failed = run_grep(arguments, closed)
-    return TROUBLE if has_failed else 0 if has_selected else NO_MATCH
+    if has_failed:
+        return TROUBLE
+    return 0 if has_selected else NO_MATCH
