@@ -1,4 +1,4 @@
-"""Reads and writes sizes as users spell them, and computes the default sizes of splits and numbers of part files."""
+"""Parses and formats byte sizes, and computes the default split size and number of part files."""
 
 from __future__ import annotations
 
@@ -28,23 +28,27 @@ _UNITS = {
 SPLIT_MIN = 64 * MIB
 SPLIT_MAX = 512 * MIB
 SPLITS_AIM = 8
-EQUAL_SPLIT_MIN = 4 * MIB  # a smaller split combines little, and takes about as long as it takes to schedule
-SECOND_WAVE = 8  # a slot gets two splits only if each is this many times the smallest: every task repeats the keys
-TAPER = 3  # the last of several waves of splits is smaller by this factor, so that the slots end together
+# A smaller split gives the combiner little to combine, and takes about as long to schedule as to run.
+EQUAL_SPLIT_MIN = 4 * MIB
+# A slot gets a second split only if each is this many times the minimum size, because every additional task emits the
+# same keys again.
+SECOND_WAVE = 8
+TAPER = 3  # splits of the last wave are smaller by this factor, so that all slots finish together
 BYTES_A_REDUCER = 256 * MIB
 REDUCERS_MAX = 256
-PARTITIONS_LIMIT = 4096  # the largest number that -R takes
+PARTITIONS_LIMIT = 4096  # the largest value that -R accepts
 
 SMALL_INPUT = 32 * MIB
-"""Up to this many input bytes, native jobs run in this process by default, because it costs as much to start a worker
-as to read them."""
+"""Native jobs with at most this many input bytes run in the calling process by default, because starting a worker costs
+as much as reading that input.
+"""
 
 
 def parse_size(text: str) -> int:
-    """Returns the bytes of ``"64MiB"``, ``"64M"`` (powers of 1024), ``"64MB"`` (powers of 1000) or ``"67108864"``.
+    """Parses ``"64MiB"``, ``"64M"`` (powers of 1024), ``"64MB"`` (powers of 1000) or ``"67108864"`` into bytes.
 
     Raises:
-        UsageError: the text is no size, or the size is out of range.
+        UsageError: the text is not a size, or the size is out of range.
     """
     number = text.rstrip("BKMGTibkmgt ").strip()
     unit = text.strip()[len(number) :].strip().upper()
@@ -58,34 +62,41 @@ def parse_size(text: str) -> int:
 
 
 def split_size(input_bytes: int) -> int:
-    """Returns the bytes of a split that must not depend on the workers: an eighth of the input, from 64 to 512 MiB."""
+    """Returns a split size that is independent of the workers: an eighth of the input, clamped to 64-512 MiB."""
     return min(SPLIT_MAX, max(SPLIT_MIN, -(-input_bytes // SPLITS_AIM)))
 
 
 def split_count(
-    input_bytes: int, slots: int, least: int = EQUAL_SPLIT_MIN, most: int = SPLIT_MAX, *, is_grouped: bool = False
+    input_bytes: int,
+    slots: int,
+    min_bytes: int = EQUAL_SPLIT_MIN,
+    max_bytes: int = SPLIT_MAX,
+    *,
+    is_grouped: bool = False,
 ) -> int:
-    """Returns into how many splits an input is divided: two for each slot, if the sizes allow it.
+    """Returns the number of splits for an input: two per slot, if the size limits allow it.
 
-    The number is a multiple of the slots, unless there is less than a smallest split for each.
+    The result is a multiple of ``slots``, unless the input is too small to give each slot a split of the minimum size.
 
     Args:
         slots: how many tasks run at a time.
-        least, most: bytes of a split.
-        is_grouped: the tasks aggregate rows. Each of them may write every group, so a slot gets one split if it can.
+        min_bytes, max_bytes: the limits on the size of a split.
+        is_grouped: whether the tasks aggregate rows. Each task may then write every group, so a slot gets only one
+            split if possible.
     """
-    if input_bytes < slots * (most if is_grouped else 2 * SECOND_WAVE * least):
-        return max(1, min(slots, input_bytes // least))
-    return slots * max(2, 1 - (slots * most - TAPER * input_bytes) // (TAPER * slots * most))
+    if input_bytes < slots * (max_bytes if is_grouped else 2 * SECOND_WAVE * min_bytes):
+        return max(1, min(slots, input_bytes // min_bytes))
+    # Use the fewest waves that cover the input, counting the last wave as 1/TAPER of a full one.
+    return slots * max(2, 1 - (slots * max_bytes - TAPER * input_bytes) // (TAPER * slots * max_bytes))
 
 
 def reducers(input_bytes: int) -> int:
-    """Returns the default number of part files, which depends on the input bytes alone and so is the same anywhere.
+    """Returns the default number of part files. It depends only on the input size, so it is equal on all machines.
 
-    It is a power of two, like most numbers of cores, so that all workers have the same number of them.
+    It is a power of two, like most core counts, so that the parts divide evenly among the workers.
     """
-    least = min(REDUCERS_MAX, max(1, -(-input_bytes // BYTES_A_REDUCER)))
-    return 1 << (least - 1).bit_length()
+    needed = min(REDUCERS_MAX, max(1, -(-input_bytes // BYTES_A_REDUCER)))
+    return 1 << (needed - 1).bit_length()
 
 
 def show_size(size: int) -> str:

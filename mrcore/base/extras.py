@@ -1,8 +1,9 @@
-"""Says how to install a missing extra, for every error that asks for one.
+"""Builds the installation advice for errors about a missing optional dependency (an extra).
 
-mrcore is on no package index, so ``pip install 'mrcore[arrow]'`` could fetch somebody else's package. In a checkout,
-pip takes the extra from the folder. A wheel may be deleted by now, and a URL may hold credentials or lead to a newer
-commit, so after these the advice names the extra's own requirements, which leaves mrcore as it is.
+mrcore is not on any package index, so ``pip install 'mrcore[arrow]'`` could fetch an unrelated package. For a checkout,
+the advice installs the extra from that directory. After installation from a wheel or a URL, it lists the extra's
+requirements instead, which leaves mrcore itself unchanged: the wheel may have been deleted, and the URL may contain
+credentials or point to a newer commit.
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ import os
 import re
 
 _OF_EXTRA = r"""(?P<requirement>.+?) *(?:;| and) *extra *== *["'](?P<extra>[\w.-]+)["']"""
-"""A line of ``Requires-Dist`` of an extra. The requirement keeps its other markers, for pip to evaluate."""
+"""Matches a ``Requires-Dist`` line of an extra. The requirement keeps its other markers, for pip to evaluate."""
 
 
 @functools.cache
@@ -28,8 +29,8 @@ def install_advice(extra: str) -> str:
         distribution = importlib.metadata.distribution("mrcore")
     except importlib.metadata.PackageNotFoundError:  # the package was copied without its metadata
         return in_checkout
-    source_folder = _source_folder(distribution.read_text("direct_url.json"))
-    if source_folder is not None and _is_checkout(source_folder):
+    source_directory = _source_folder(distribution.read_text("direct_url.json"))
+    if source_directory is not None and _is_checkout(source_directory):
         return in_checkout
     matches = [re.fullmatch(_OF_EXTRA, line) for line in distribution.requires or ()]
     requirements = [match["requirement"] for match in matches if match and match["extra"] == extra]
@@ -37,14 +38,14 @@ def install_advice(extra: str) -> str:
 
 
 def _source_folder(direct_url: str | None) -> str | None:
-    """Returns the local folder from which mrcore was installed, given its ``direct_url.json`` (PEP 610)."""
+    """Returns the local directory that mrcore was installed from, per ``direct_url.json`` (PEP 610), or None."""
     import json
     import urllib.parse
 
     try:
         origin = json.loads(direct_url or "{}")
         return urllib.parse.unquote(urllib.parse.urlsplit(origin["url"]).path) if "dir_info" in origin else None
-    except (ValueError, KeyError, TypeError):  # a damaged record must not hide the error that is being explained
+    except (ValueError, KeyError, TypeError):  # corrupt metadata must not hide the original error
         return None
 
 

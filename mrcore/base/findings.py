@@ -1,11 +1,11 @@
-"""What tasks tell the user about the data of a job that goes on: how many values were odd, and the first of them.
+"""Findings: non-fatal data problems that tasks report to the user, each with a count and a first example.
 
-Code anywhere in a task, or in a worker of a stream, calls :func:`report`. Whoever runs the task has made a
-:class:`Findings` the current one, and sends its content along with the result. So only committed attempts count, and
-the totals are the same for any workers and splits. The user's process prints one note for each :class:`Kind`.
+Code anywhere in a task or a stream worker calls :func:`report`. The task runner installs a :class:`Findings` collector,
+and sends its contents with the task's result. Only committed attempts therefore count, and the totals do not depend on
+the workers or the splits. The driver prints one note for each :class:`Kind`.
 
-The current collector is a context variable and no argument, because expressions and readers that report lie many calls
-below the task, and also run at planning, where nobody listens.
+The current collector is a context variable rather than an argument, because the expressions and readers that report are
+many calls below the task. They also run during planning, where there is no collector.
 """
 
 from __future__ import annotations
@@ -20,19 +20,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-KINDS_MAX = 100  # of a task, so that its result fits a message; further kinds are counted together
+KINDS_MAX = 100  # per task, so that its result fits in a message; further kinds are counted together
+# The maximum lengths, in characters, of an example value and of any text in a finding.
 VALUE_LETTERS = 80
 TEXT_LETTERS = 600
 
 
 class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
-    """Findings that share a note, which reads ``what: count, the first is example: advice``.
+    """A category of data problem. It is reported in one note: ``what: count, the first is example: advice``.
 
     Attributes:
-        counter: the counter of the job's result to which they add, such as ``values_not_converted``.
-        what: a plural, such as ``values that int(price) cannot convert are null``.
+        counter: the job counter that these findings increment, such as ``values_not_converted``.
+        what: a description in the plural, such as ``values that int(price) cannot convert are null``.
         advice: what the user can do; may be empty.
-        is_told: False if it is for the driver alone, and gets no note.
+        is_told: whether a note is printed. False for statistics that only the driver uses.
     """
 
     counter: str
@@ -42,7 +43,7 @@ class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
 
 
 PYTHON_ROWS = Kind("", "rows that operators without a function of the user's took in Python", is_told=False)
-"""The driver sums these for each stage, and adds them to no counter."""
+"""Rows that built-in operators processed in Python. The driver sums them per stage, but not into a counter."""
 
 TRANSLATED_RECORDS = Kind("records_translated", "records that translated functions took", is_told=False)
 FALLBACK_RECORDS = Kind("records_fallback", "records of translated functions that CPython ran", is_told=False)
@@ -50,33 +51,33 @@ FALLBACK_RECORDS = Kind("records_fallback", "records of translated functions tha
 
 
 class Finding(msgspec.Struct, frozen=True, array_like=True):
-    """How often something was found, and the first example in the order of the input. A count of 0: nobody counts."""
+    """The occurrences of one kind of data problem: their count (0 if uncounted) and the first one in the input."""
 
     kind: Kind
     count: int
     example: str = ""
 
     def text(self, *, is_final: bool = True) -> str:
-        """Returns the note. That of a stream is not final."""
-        found = self.example
+        """Returns the note for the user. Streams pass ``is_final=False``, which adds "so far" to the count."""
+        detail = self.example
         if self.count:
-            first = f", the first is {found}" if self.count > 1 or not is_final else f", which is {found}"
-            found = f"{self.count:,}{'' if is_final else ' so far'}{first if found else ''}"
-        return ": ".join(filter(None, (self.kind.what, found, self.kind.advice)))
+            example_clause = f", the first is {detail}" if self.count > 1 or not is_final else f", which is {detail}"
+            detail = f"{self.count:,}{'' if is_final else ' so far'}{example_clause if detail else ''}"
+        return ": ".join(filter(None, (self.kind.what, detail, self.kind.advice)))
 
 
 class Findings:
-    """Collects findings. Inside of ``with``, it gets those that this thread reports.
+    """Collects data problems. As a context manager, it receives this thread's calls of :func:`report`.
 
     Attributes:
-        file: the input that is being read; empty: none of the user's.
+        file: the user's input file that is being read, or empty if there is none.
     """
 
     def __init__(self, *, has_driver: bool = True) -> None:
-        self._has_driver = has_driver  # without one, what is neither told nor counted is of no use
+        self._has_driver = has_driver  # without a driver, findings with no note and no count are dropped
         self._counts: dict[Kind, int] = {}
         self._examples: dict[Kind, str] = {}
-        self._rows: dict[Kind, object] = {}  # in which each was found last
+        self._rows: dict[Kind, object] = {}  # the row in which each kind last occurred
         self._tokens: list[Token[Findings | None]] = []
         self.file: bytes | str = ""
 
@@ -88,7 +89,7 @@ class Findings:
         _CURRENT.reset(self._tokens.pop())
 
     def add(self, kind: Kind, count: int, example: str | Callable[[], str], row: object = None) -> None:
-        """Counts findings; arguments as of :func:`report`."""
+        """Adds ``count`` occurrences of a kind, and keeps its first example. See :func:`report` for the arguments."""
         if not (self._has_driver or kind.is_told or count):
             return
         if kind not in self._counts and len(self._counts) >= KINDS_MAX and kind.is_told:
@@ -102,12 +103,12 @@ class Findings:
         self._counts[kind] = self._counts.get(kind, 0) + count
 
     def merge(self, found: Iterable[Finding]) -> None:
-        """Adds what another collector has found, in later input."""
-        for one in found:
-            self.add(one.kind, one.count, one.example)
+        """Adds the findings of another collector, which must cover later input."""
+        for finding in found:
+            self.add(finding.kind, finding.count, finding.example)
 
     def take(self) -> tuple[Finding, ...]:
-        """Returns what was found since the last call, sorted by kind."""
+        """Returns the collected findings, sorted by kind, and clears them."""
         if not self._counts:
             return ()
         counts = self._counts
@@ -130,12 +131,13 @@ _CURRENT = ContextVar[Findings | None]("findings", default=None)
 
 
 def report(kind: Kind, count: int = 1, example: str | Callable[[], str] = "", row: object = None) -> None:
-    """Tells the user of something in the data, when the job ends. Outside of a task, it does nothing.
+    """Records a data problem, to be shown to the user when the job ends. Does nothing outside of a task.
 
     Args:
-        count: how many values or rows; 0 if they are not counted.
-        example: the first of them and its place, as from :func:`example_of`. A function is called only if it is needed.
-        row: in which it was found, if several steps may find the same there. It then counts once.
+        count: the number of affected values or rows, or 0 if they are not counted.
+        example: the first affected value and its location, as from :func:`example_of`. If it is a function, it is
+            called only when needed.
+        row: the affected row. Pass it if several steps may report the same problem, so that it counts once.
     """
     if (current := _CURRENT.get()) is not None:
         current.add(kind, count, example, row)
@@ -152,10 +154,11 @@ def example_of(value: object) -> str:
 
 
 def now_reading(file: bytes | str | None) -> None:
-    """Says from which of the user's files the values come that are reported next; None: from none."""
+    """Sets the input file that later examples are attributed to, or clears it if ``file`` is None."""
     if (current := _CURRENT.get()) is not None:
         current.file = file or ""
 
 
 def _cut(text: str) -> str:
+    """Returns ``text`` truncated to the maximum length, with lone surrogates escaped."""
     return plain_text(text if len(text) <= TEXT_LETTERS else text[:TEXT_LETTERS] + "...")

@@ -1,15 +1,16 @@
 """Names of steps, tasks and attempts, and the reasons why attempts end. All layers use them.
 
-File names, journals, messages, records, the history and errors have the same spelling::
+File names, journals, messages, records, the history and errors all use the same format::
 
     p0           step 0 of a job; the inline executor writes i0
     p0r1         the same step, run a second time because an output of an earlier step was lost
-    p0.1.17      task 17 of its stage 1, and the file with the output that counts
+    p0.1.17      task 17 of its stage 1, and the file with its committed output
     p0.1.17.2    attempt 2 of that task, and the file that it writes; its first intermediate merge: p0.1.17.2.merge-0
                  if that file is a list of part files (mrcore.storage.outputs.part_list), the first of these:
                  p0.1.17.2.part-0
 
-The scheduler calls each step a job, because it knows nothing larger. This module imports only the standard library.
+The scheduler calls each step a job, because a step is the largest unit that it handles. This module imports only the
+standard library.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ import re
 from mrcore.base.tuples import NamedTuple
 
 STEP_NAME_MAX = 90
-"""Characters in the name of a step. A file name has 128, and three numbers with their dots may take 33 of them."""
+"""The maximum length of a step name. A file name may have 128 characters, and three numbers with dots take 33."""
 NUMBER_MAX = (1 << 31) - 1
 """The largest number of a stage, a task or an attempt."""
 JOURNAL = "journal"
@@ -33,10 +34,10 @@ _ATTEMPT = rf"({_NAME})\.({_NUMBER})\.({_NUMBER})\.({_NUMBER})"
 _STEP = r"[pi]?([0-9]{1,9})(?:r([0-9]{1,9}))?"
 _FILE = rb"[pi][0-9]+(?:r[0-9]+)?\.[0-9]+\.[0-9]+(?:(?:\.[0-9]+)?\.part-[0-9]+|(\.[0-9]+)?(\.merge-[0-9]+)?)"
 _JOURNAL = rb"journal(?:-p[0-9]+(?:r[0-9]+)?)?"  # mrcore 0.2 had one for each step
-_compiled = functools.cache(re.compile)  # when it is needed: many short commands need none
+_compiled = functools.cache(re.compile)  # compile lazily, because many short commands need no pattern
 
 Trace = tuple[str, str, bool]
-"""What a worker knows of a job's trace: its id in 32 hexadecimal digits, the job's ID, and whether it is sampled."""
+"""A job's trace context: the trace ID in 32 hexadecimal digits, the job's ID, and whether it is sampled."""
 
 
 class AttemptId(NamedTuple):
@@ -45,7 +46,7 @@ class AttemptId(NamedTuple):
     job: str  # the step's name
     stage: int  # its number in the step, from 0
     task: int  # its number in the stage, from 0
-    attempt: int  # its number in the task; rises, with gaps
+    attempt: int  # its number in the task; increasing, but not consecutive
 
     def __str__(self) -> str:
         return f"{self.job}.{self.stage}.{self.task}.{self.attempt}"
@@ -56,41 +57,41 @@ class AttemptId(NamedTuple):
         return task_name(self.job, self.stage, self.task)
 
     def check(self) -> None:
-        """Checks an id that came from outside this process.
+        """Validates an attempt ID that came from outside this process.
 
         Raises:
-            ValueError: no attempt can have this name.
+            ValueError: the step name is invalid, or a number is out of range.
         """
-        job, stage, task, attempt = self  # this is checked four times for each task
-        is_number = 0 <= stage <= NUMBER_MAX and 0 <= task <= NUMBER_MAX and 0 <= attempt <= NUMBER_MAX
-        if not is_number or not is_step_name(job):
+        job, stage, task, attempt = self  # unpacked for speed: this runs four times per task
+        is_in_range = 0 <= stage <= NUMBER_MAX and 0 <= task <= NUMBER_MAX and 0 <= attempt <= NUMBER_MAX
+        if not is_in_range or not is_step_name(job):
             raise ValueError(f"{self!s:.200} is not an attempt ID")
 
 
 def task_name(job: str, stage: int, task: int) -> str:
-    """Returns the name of a task, which is also the name of the file with the output that counts."""
+    """Returns the name of a task, which is also the name of the file with its committed output."""
     return f"{job}.{stage}.{task}"
 
 
 def parse_attempt(text: str) -> AttemptId:
-    """Returns the attempt whose ``str()`` is this text.
+    """Parses an attempt ID such as ``p0.1.17.2``.
 
     Raises:
-        ValueError: the text names no attempt.
+        ValueError: the text is not an attempt ID.
     """
-    found = _compiled(_ATTEMPT).fullmatch(text)
-    if found is None:
+    match = _compiled(_ATTEMPT).fullmatch(text)
+    if match is None:
         raise ValueError(f"{text!r:.200} is not an attempt ID")
-    attempt = AttemptId(found[1], int(found[2]), int(found[3]), int(found[4]))
+    attempt = AttemptId(match[1], int(match[2]), int(match[3]), int(match[4]))
     attempt.check()
     return attempt
 
 
 def parse_task(text: str) -> AttemptId:
-    """Returns an attempt of the task whose name this text is: the one that it names, or the first.
+    """Parses a task name or an attempt ID. For a task name such as ``p0.1.17``, returns its attempt 0.
 
     Raises:
-        ValueError: the text names no task, and no attempt.
+        ValueError: the text is neither a task name nor an attempt ID.
     """
     return parse_attempt(text if text.count(".") > 2 else f"{text}.0")
 
@@ -100,7 +101,7 @@ def is_step_name(name: str) -> bool:
     return len(name) <= STEP_NAME_MAX and _is_name(name)
 
 
-@functools.lru_cache(1024)  # behind the look at the length: a peer chooses what is kept here
+@functools.lru_cache(1024)  # callers check the length first, because a remote peer controls the cached names
 def _is_name(name: str) -> bool:
     return _compiled(_NAME).fullmatch(name) is not None
 
@@ -121,47 +122,47 @@ def job_of_step(name: str) -> str:
 
 
 def parse_step(name: str) -> tuple[int, int] | None:
-    """Returns a step's number, and how often the step was run before; None if no driver of ours gives such a name."""
-    found = _compiled(_STEP).fullmatch(name)
-    return None if found is None else (int(found[1]), int(found[2] or 0))
+    """Parses a step name such as ``p0r1`` into (step number, repeat count), or returns None for any other name."""
+    match = _compiled(_STEP).fullmatch(name)
+    return None if match is None else (int(match[1]), int(match[2] or 0))
 
 
 class FileKind(enum.Enum):
-    """What a file in a work directory holds, as its name says."""
+    """The role of a file in a work directory, as indicated by its name."""
 
-    FINAL = "final"  # the output of a task that counts
+    FINAL = "final"  # the committed output of a task
     PASSING = "passing"  # the output of one attempt, or an intermediate merge of it
     JOURNAL = "journal"  # a directory
     OTHER = "other"
 
 
 def kind_of_file(name: bytes) -> FileKind:
-    """Returns what a file in a work directory holds, as its name says."""
-    if found := _compiled(_FILE).fullmatch(name):
-        return FileKind.PASSING if found[1] or found[2] else FileKind.FINAL
+    """Classifies a file in a work directory by its name."""
+    if match := _compiled(_FILE).fullmatch(name):
+        return FileKind.PASSING if match[1] or match[2] else FileKind.FINAL
     return FileKind.JOURNAL if _compiled(_JOURNAL).fullmatch(name) else FileKind.OTHER
 
 
 class FailureClass(enum.Enum):
     """Why an attempt ended without an output. The scheduler decides by this class; error texts are for people."""
 
-    USER_CODE = "user_code"  # a user's function raised, or returned something that mrcore cannot take
+    USER_CODE = "user_code"  # a user function raised, or returned an unsupported value
     LOST_WORKER = "lost_worker"  # the process that ran it died, or a process from which it read
-    CORRUPT_INPUT = "corrupt_input"  # an output of an earlier stage is missing or damaged; another message names it
+    CORRUPT_INPUT = "corrupt_input"  # an earlier stage's output is missing or corrupt; another message names it
     OUT_OF_MEMORY = "out_of_memory"
     DISK_FULL = "disk_full"
-    BAD_INPUT = "bad_input"  # the job's own input is missing, unreadable or against its format
-    DEFECT = "defect"  # a bug of mrcore
-    CANCELLED = "cancelled"  # it stopped because it was told to
+    BAD_INPUT = "bad_input"  # the job's own input is missing, unreadable or malformed
+    DEFECT = "defect"  # a bug in mrcore
+    CANCELLED = "cancelled"  # it stopped on request
     TIMEOUT = "timeout"  # it read no input for too long
 
 
 class LossReason(enum.Enum):
-    """What is wrong with an output that should be there."""
+    """Why a task's output is unavailable."""
 
     MISSING = "missing"
     CORRUPT = "corrupt"  # size or checksum differ
-    UNREACHABLE = "unreachable"  # its holder does not answer
+    UNREACHABLE = "unreachable"  # the worker that holds it does not respond
 
 
 class CancelReason(enum.Enum):
@@ -169,6 +170,6 @@ class CancelReason(enum.Enum):
 
     TWIN_COMMITTED = "twin_committed"  # another attempt of the task was faster
     JOB_ENDED = "job_ended"  # the job was cancelled, or it failed
-    MOVED = "moved"  # tasks that make its inputs need its slot, or its job wants workers of another build
+    MOVED = "moved"  # tasks that produce its inputs need its slot, or its job needs workers of another build
     TIMED_OUT = "timed_out"  # it read no input for too long
     UNKNOWN = "unknown"  # the coordinator does not know the attempt, or no longer counts it

@@ -1,12 +1,12 @@
-"""Finds mrcore's own modules: the kernels, which share one file, and Python modules, by a shorter way than Python's.
+"""A fast import path for mrcore's Python modules, and the finder for the kernels in their shared library.
 
-A small job imports two hundred modules, and spends most of its time on that. Python's own finder lists each folder and
-tries each suffix, and its loader opens a buffered file; we know where our files are. The bytecode is that of
-``__pycache__``, checked against the source as Python checks it (PEP 552). Whatever is unusual, such as stale bytecode
-or a zipped package, is left to Python.
+A small job imports two hundred modules, and spends most of its time doing so. Python's finder lists each directory and
+tries each suffix, and its loader opens a buffered file. This finder goes straight to the known paths. It uses the
+bytecode in ``__pycache__``, validated against the source as Python does (PEP 552). Unusual cases, such as stale
+bytecode or a zipped package, fall back to Python.
 
-One archive of bytecode would save hardly more than this finder does. It would also need a check against the sources,
-and a second compilation at installation.
+A single bytecode archive would save little more than this finder does. It would also need validation against the
+sources, and a second compilation at installation.
 """
 
 from __future__ import annotations
@@ -35,24 +35,24 @@ class PackageFinder:
         self.kernels: dict[str, str] = {}
 
     def find_spec(self, name: str, path: Sequence[str] | None = None, target: object = None) -> ModuleSpec | None:
-        """Returns None to leave a module to the other finders."""
+        """Returns the spec of an mrcore module, or None to leave the import to the other finders."""
         if not name.startswith("mrcore.") or not path:
             return None
         if library := self.kernels.get(name):
             return _file_spec(ExtensionFileLoader(name, library))
-        if sys.flags.optimize or sys.pycache_prefix:  # the bytecode has another name then
+        if sys.flags.optimize or sys.pycache_prefix:  # these settings change the bytecode's path
             return None
         last_name = name.rpartition(".")[2]
         if spec := _source_spec(name, path[0], last_name):
             return spec
-        package_folder = f"{path[0]}/{last_name}"
-        if spec := _source_spec(name, package_folder, "__init__"):
-            spec.submodule_search_locations = [package_folder]
+        package_directory = f"{path[0]}/{last_name}"
+        if spec := _source_spec(name, package_directory, "__init__"):
+            spec.submodule_search_locations = [package_directory]
         return spec
 
 
 def install_finder() -> PackageFinder:
-    """Returns the finder of this process. The first call puts it before Python's own, and behind the program's."""
+    """Returns mrcore's module finder. The first call installs it, before Python's path finder but after others."""
     for finder in sys.meta_path:
         if isinstance(finder, PackageFinder):
             return finder
@@ -62,13 +62,13 @@ def install_finder() -> PackageFinder:
 
 
 class PausedGC:
-    """A context without automatic garbage collection. Its body must not wait for anything.
+    """A context manager that pauses automatic garbage collection. Its body must not block.
 
-    The objects of modules and plans stay, so collections only cost time while mrcore loads or plans. The context leaves
-    the collector as it found it, also if contexts are nested or overlap in several threads.
+    Modules and plans are long-lived, so collections during imports and planning only waste time. The collector's state
+    is restored on exit, even if contexts are nested or overlap in several threads.
     """
 
-    # Remembered, because gc.get_freeze_count() visits each frozen object, which takes longer than loading a module.
+    # Cached, because gc.get_freeze_count() visits each frozen object, which takes longer than loading a module.
     _has_seen_frozen = False
 
     def __enter__(self) -> None:
@@ -80,11 +80,11 @@ class PausedGC:
         if not self._was_enabled:
             return
         if len(sys.modules) > self._modules and not PausedGC._has_seen_frozen:
-            if gc.get_freeze_count():  # what the program has frozen stays so
+            if gc.get_freeze_count():  # do not unfreeze objects that the application has frozen
                 PausedGC._has_seen_frozen = True
             else:
                 gc.freeze()
-                gc.unfreeze()  # all objects are in the oldest generation now; else the next collection would visit them
+                gc.unfreeze()  # moves all objects to the oldest generation, so the next collection skips them
         gc.enable()
 
 
@@ -95,6 +95,7 @@ def _file_spec(loader: ExtensionFileLoader | SourceFileLoader) -> ModuleSpec:
 
 
 def _source_spec(name: str, folder: str, stem: str) -> ModuleSpec | None:
+    """Returns a spec that loads the source file ``stem`` from cached bytecode, or None if the file does not exist."""
     source_path = f"{folder}/{stem}.py"
     try:
         source_status = os.stat(source_path)
@@ -112,7 +113,7 @@ class _BytecodeLoader(SourceFileLoader):
     def __init__(self, name: str, path: str, source_status: os.stat_result, bytecode_path: str) -> None:
         super().__init__(name, path)
         self._bytecode_path = bytecode_path
-        fields = (0, int(source_status.st_mtime), source_status.st_size)  # flags of 0: the time counts, not a hash
+        fields = (0, int(source_status.st_mtime), source_status.st_size)  # flags 0: validated by mtime, not by hash
         self._header = MAGIC_NUMBER + b"".join([(field & 0xFFFFFFFF).to_bytes(4, "little") for field in fields])
 
     def exec_module(self, module: ModuleType) -> None:
@@ -120,13 +121,14 @@ class _BytecodeLoader(SourceFileLoader):
             super().exec_module(module)
 
     def get_code(self, fullname: str) -> CodeType | None:
+        """Returns the module's code from its cached bytecode if that is current, or else from Python's loader."""
         try:
             with open(self._bytecode_path, "rb", buffering=0) as file:
                 content = file.readall()
         except OSError:
             return super().get_code(fullname)
-        # Bytecode that was compiled in another folder has file names that Python must correct. Searching for the path
-        # tells most of it before the work of loading is done.
+        # Bytecode compiled in another directory contains file names that Python must correct. Searching the raw bytes
+        # for the path detects most such cases before the cost of unmarshalling.
         if content.startswith(self._header) and os.fsencode(self.path) in content:
             code: CodeType = marshal.loads(memoryview(content)[len(self._header) :])
             if code.co_filename == self.path:

@@ -1,4 +1,4 @@
-"""Notes for the user: what mrcore has detected, skipped or assumed in a job that goes on."""
+"""Non-fatal notes for the user about what mrcore has detected, skipped or assumed."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _REWRITE: contextvars.ContextVar[Callable[[str], str]] = contextvars.ContextVar(
 _PRINTED: contextvars.ContextVar[tuple[tuple[frozenset[str], set[str]], ...]] = contextvars.ContextVar(
     "printed", default=()
 )
-"""For each open block of :func:`without_repeated_notes`, the notes before it and the set for all of them."""
+"""For each active :func:`without_repeated_notes` block: the notes printed before it, and the set to add to."""
 
 
 def note(text: str) -> None:
@@ -26,13 +26,13 @@ def note(text: str) -> None:
     if any(text in earlier for earlier, _ in _PRINTED.get()):
         return
     if sys.stderr is not None and (text := _REWRITE.get()(text)):
-        with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job continues
+        with contextlib.suppress(OSError, ValueError):  # an unwritable standard error must not fail the job
             print(f"mrcore: note: {shown(text)}", file=sys.stderr, flush=True)
 
 
 @contextlib.contextmanager
 def rewritten_notes(rewrite: Callable[[str], str]) -> Iterator[None]:
-    """Passes the notes that this thread prints in a block through a function. An empty result is not printed."""
+    """Applies ``rewrite`` to the notes that this thread prints in the block. An empty result suppresses a note."""
     token = _REWRITE.set(rewrite)
     try:
         yield
@@ -42,7 +42,7 @@ def rewritten_notes(rewrite: Callable[[str], str]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def without_repeated_notes(printed: set[str]) -> Iterator[None]:
-    """Adds the notes of a block to a set, and does not print those that an earlier block has put there."""
+    """Suppresses the notes that are in ``printed`` on entry, and adds the block's notes to that set."""
     token = _PRINTED.set((*_PRINTED.get(), (frozenset(printed), printed)))
     try:
         yield

@@ -1,4 +1,4 @@
-"""The URLs by which commands and the service name Kafka topics and PostgreSQL databases. They hold no password."""
+"""Parses the URLs of Kafka topics and PostgreSQL databases for commands and the service, and rejects passwords."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _KAFKA_PORT = 9092
 
 
 def server_kind(path: object) -> str:
-    """Returns ``KAFKA`` or ``POSTGRES`` for the URL of such a server, and an empty text for anything else."""
+    """Returns ``KAFKA`` or ``POSTGRES`` according to a URL's scheme, or "" for any other value."""
     if not isinstance(path, str) or "://" not in path:
         return ""
     return _SCHEMES.get(path.partition("://")[0].lower(), "")
 
 
 def refuse_password(url: str) -> None:
-    """Raises UsageError if the URL of a server has a password. The message has no part of the URL."""
+    """Raises UsageError if a Kafka or PostgreSQL URL contains a password. The message does not quote the URL."""
     from urllib.parse import unquote
 
     rest = url.partition("://")[2]
@@ -36,7 +36,7 @@ def refuse_password(url: str) -> None:
             "a kafka:// URL takes no user, password or settings, because others can see a command's arguments: put "
             f"lines such as sasl.password=... {IN_KAFKA_CONFIG}"
         )
-    # A password may have any character, so all that precedes the last @ counts.
+    # A password may contain any character, so check everything before the last @.
     has_password = ":" in rest.rpartition("@")[0] or re.search(r"(?i)[?&]\w*(password|secret|_key)=", unquote(rest))
     if server_kind(url) == POSTGRES and has_password:
         raise UsageError(
@@ -46,7 +46,7 @@ def refuse_password(url: str) -> None:
 
 
 def check_registry(url: str) -> None:
-    """Raises UsageError unless a text is the URL of a schema registry without a login."""
+    """Raises UsageError unless ``url`` is a valid schema registry URL without credentials or a query."""
     if "@" in url or "?" in url:
         raise UsageError(
             "the URL of a registry takes no user, password or query, because others can see a command's arguments: put "
@@ -57,7 +57,7 @@ def check_registry(url: str) -> None:
 
 
 class TopicUrl(NamedTuple):
-    """``kafka://HOST:PORT[,HOST:PORT]/TOPIC``.
+    """A parsed ``kafka://HOST:PORT[,HOST:PORT]/TOPIC`` URL.
 
     Attributes:
         brokers: each as ``host:port``, in lower case.
@@ -77,10 +77,10 @@ def topic_url(url: str, *, needs_topic: bool = True) -> TopicUrl:
     hosts, _, topic = url.partition("://")[2].partition("/")
     brokers = []
     for host in hosts.split(","):
-        found = re.fullmatch(_HOST, host)
-        if found is None or not 0 < (port := int(found[2] or _KAFKA_PORT)) < 1 << 16:
+        match = re.fullmatch(_HOST, host)
+        if match is None or not 0 < (port := int(match[2] or _KAFKA_PORT)) < 1 << 16:
             raise UsageError(f"invalid address of a broker: {shown(url)}: write {TOPIC_FORM}")
-        brokers.append(f"{found[1].lower()}:{port}")
+        brokers.append(f"{match[1].lower()}:{port}")
     if not topic and needs_topic:
         raise UsageError(f"the URL names no topic: {shown(url)}: write {TOPIC_FORM}")
     if topic and not re.fullmatch(_TOPIC, topic):
@@ -89,12 +89,12 @@ def topic_url(url: str, *, needs_topic: bool = True) -> TopicUrl:
 
 
 class DatabaseUrl(NamedTuple):
-    """A URL of libpq. Its parts are not decoded, and any may be empty.
+    """A parsed libpq connection URL. Its parts are not percent-decoded, and any may be empty.
 
     Attributes:
-        hosts: all between the user and the database.
-        below: what follows the database after a slash.
-        query: the parameters.
+        hosts: the hosts and ports between the user and the database.
+        below: any further path after the database name, such as a table.
+        query: the connection parameters after the ``?``.
     """
 
     user: str
@@ -105,7 +105,7 @@ class DatabaseUrl(NamedTuple):
 
     @property
     def dsn(self) -> str:
-        """The URL without ``below``."""
+        """The connection string for libpq: the URL without any path after the database name."""
         user = f"{self.user}@" if self.user else ""
         query = f"?{self.query}" if self.query else ""
         return f"postgresql://{user}{self.hosts}/{self.database}{query}"
@@ -114,8 +114,8 @@ class DatabaseUrl(NamedTuple):
 def database_url(url: str) -> DatabaseUrl:
     """Parses a ``postgresql://`` URL, or raises UsageError."""
     refuse_password(url)
-    place, _, query = url.partition("://")[2].partition("?")
-    authority, _, path = place.partition("/")
+    location, _, query = url.partition("://")[2].partition("?")
+    authority, _, path = location.partition("/")
     user, _, hosts = authority.rpartition("@")
     database, _, below = path.partition("/")
     if "@" in user + path + query or not url.isprintable():

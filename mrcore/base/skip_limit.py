@@ -1,4 +1,4 @@
-"""What ``skip_bad`` allows: a number of rows, or a share of them."""
+"""The ``skip_bad`` limit: how many malformed rows may be skipped, as a count or as a rate."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ if TYPE_CHECKING:
 
 SKIPS_MAX = 1_000_000
 ROWS_MIN = 1000
-"""A rate applies to at least so many rows, so that one bad row at the start does not exceed it."""
+"""A rate is applied to at least this many rows, so that one bad row at the start does not exceed it."""
 BLOCK_ROWS = 50_000
-"""A stream's rate counts the bad rows of the present block of so many rows, and of the block before it."""
+"""A stream measures its rate of bad rows over the current and the previous block of this many rows."""
 _MILLION = 1_000_000
 
 
 class SkipLimit(NamedTuple):
-    """How many bad rows may be skipped. At most one field is not 0.
+    """How many bad rows may be skipped. At most one field is nonzero.
 
     Attributes:
-        rows: in all.
-        per_million: of the rows that were read.
+        rows: the limit as a total count.
+        per_million: the limit as a rate, per million rows read.
     """
 
     rows: int = 0
@@ -37,38 +37,39 @@ class SkipLimit(NamedTuple):
         return repr(f"{self.per_million / 10_000:g}%") if self.per_million else str(self.rows)
 
     def allowed_among(self, rows: int) -> int:
-        """Returns how many of so many rows may be bad at this rate."""
+        """Returns how many bad rows the rate allows among ``rows`` rows; at least 1."""
         return max(1, self.per_million * max(rows, ROWS_MIN) // _MILLION)
 
     def stream_objection(self, bad: int, rows: int, next_number: Callable[[], int]) -> str:
-        """Returns why a stream may not skip a row; empty if it may.
+        """Returns the reason why a stream may not skip a bad row, or "" if it may.
 
         Args:
-            bad, rows: how many of the recent rows are bad, including this one.
-            next_number: counts the row, and returns its number among all bad rows of the stream.
+            bad: the number of recent bad rows, including this one.
+            rows: the number of recent rows.
+            next_number: counts this row, and returns the stream's total number of bad rows.
         """
         if not self:
             return "To skip such rows, start the stream again with skip_bad=100 or with a rate, such as skip_bad='1%'"
         if self.per_million and bad > self.allowed_among(ROWS_MIN + rows):
-            more = SkipLimit(per_million=min(1_000_000, 10 * self.per_million))
+            suggested = SkipLimit(per_million=min(1_000_000, 10 * self.per_million))
             return (
                 f"{bad:,} of the last {rows:,} rows are bad, which is more than skip_bad={self} allows. To continue, "
-                f"start the stream again with a higher rate, such as skip_bad={more}"
+                f"start the stream again with a higher rate, such as skip_bad={suggested}"
             )
         if self.rows and (total := next_number()) > self.rows:
-            more = SkipLimit(10 * total) if 10 * total <= SKIPS_MAX else SkipLimit(per_million=10_000)
+            suggested = SkipLimit(10 * total) if 10 * total <= SKIPS_MAX else SkipLimit(per_million=10_000)
             return (
                 f"This is bad row {total:,} since the stream began, which is more than skip_bad={self} allows. To "
-                f"continue, start the stream again with a higher number or a rate, such as skip_bad={more}"
+                f"continue, start the stream again with a higher number or a rate, such as skip_bad={suggested}"
             )
         return ""
 
 
 def parse_skip_bad(value: object) -> SkipLimit:
-    """Returns the limit that a number or a text such as ``"0.5%"`` stands for.
+    """Parses a ``skip_bad`` value: a row count, or a percentage such as ``"0.5%"``.
 
     Raises:
-        UsageError: it is neither, or out of range.
+        UsageError: the value has neither form, or is out of range.
     """
     if isinstance(value, int) and not isinstance(value, bool):
         if not 0 <= value <= SKIPS_MAX:
@@ -83,5 +84,5 @@ def parse_skip_bad(value: object) -> SkipLimit:
 
 
 def number_or_text(text: str) -> int | str:
-    """Returns what :func:`parse_skip_bad` takes for the text of a flag."""
+    """Converts the text of ``--skip-bad`` to an int if it is one, and otherwise returns it unchanged."""
     return int(text) if re.fullmatch(r"[-+]?[0-9]{1,30}", text) else text

@@ -1,7 +1,7 @@
-"""Decides whether a name is a slip for a known one: a typo, an abbreviation, or another form of the same word.
+"""Finds "did you mean" suggestions: known names of which a name is a typo, an abbreviation or an inflection.
 
-A share of common letters, as ``difflib`` computes it, does not tell: it takes ``filter`` for ``cluster``, and ``--sum``
-for ``--resume``. No suggestion is better than an unrelated one.
+The similarity ratio of ``difflib`` is too loose: it matches ``filter`` with ``cluster``, and ``--sum`` with
+``--resume``. It is better to suggest nothing than an unrelated name.
 """
 
 from __future__ import annotations
@@ -12,21 +12,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_LENGTH_MAX = 100  # of a name that somebody has typed; the distance takes quadratic time
-_SHORT = 4  # letters; one edit turns many such words into others, as `stop` into `top`
-_TWO_EDITS_MIN = 6  # letters of the words that differ
+_LENGTH_MAX = 100  # longer names get no suggestion, because the edit distance takes quadratic time
+_SHORT = 4  # up to this length, one edit often gives a different word, as with `stop` and `top`
+_TWO_EDITS_MIN = 6  # two edits count as a typo only if the differing words have this many letters
+# From this length on, two edits count as a typo if the first letters agree.
 _LONG = 8
 
 
 def likely_meant(name: str, known: Iterable[str]) -> str | None:
-    """Returns the known name for which ``name`` is the most likely slip, the first of equals; None if there is none.
+    """Returns the known name that the user most likely meant by ``name``, or None. The first candidate wins a tie.
 
-    Case, leading dashes and the kind of separator between words do not count.
+    Case, leading dashes and the kind of separator between words are ignored.
     """
     if len(name) > _LENGTH_MAX:
         return None
     words = _words_of(name)
-    costs = {other: cost for other in known if (cost := _cost(words, other)) is not None}
+    costs = {candidate: cost for candidate in known if (cost := _cost(words, candidate)) is not None}
     return min(costs, key=costs.__getitem__, default=None)
 
 
@@ -34,42 +35,46 @@ def _words_of(name: str) -> list[str]:
     return [word for word in re.split(r"[-_.\s]", name.casefold()) if word]
 
 
-def _cost(words: list[str], other: str) -> tuple[int, int] | None:
-    """Returns a key that is smaller for a more likely slip; None if it is none."""
-    other_words = _words_of(other)
+def _cost(words: list[str], candidate: str) -> tuple[int, int] | None:
+    """Ranks ``candidate`` as a correction of the typed ``words``: smaller is better, and None means unrelated.
+
+    Typos rank first, then abbreviations and inflections, then names that end with the typed words.
+    """
+    candidate_words = _words_of(candidate)
     typed = "".join(words)
-    meant = "".join(other_words)
+    meant = "".join(candidate_words)
     if not typed or not meant:
         return None
-    surplus = abs(len(typed) - len(meant))
-    if surplus <= 2 and _is_typo(words, other_words, edits := _edit_distance(typed, meant)):
-        return edits, abs(len(words) - len(other_words))
-    if words[:-1] == other_words[:-1] and _is_other_form(words[-1], other_words[-1]):
-        return 3, surplus
-    # `unit` for `time_unit`. The last word of an option says too little: --limit is not --tmp-limit.
-    if "-" not in other and len(typed) >= _SHORT and other_words[-len(words) :] == words:
-        return 4, surplus
+    length_difference = abs(len(typed) - len(meant))
+    if length_difference <= 2 and _is_typo(words, candidate_words, edits := _edit_distance(typed, meant)):
+        return edits, abs(len(words) - len(candidate_words))
+    if words[:-1] == candidate_words[:-1] and _is_other_form(words[-1], candidate_words[-1]):
+        return 3, length_difference
+    # Suggest `time_unit` for `unit`. For options, the last word is too weak a hint: --limit is not --tmp-limit.
+    if "-" not in candidate and len(typed) >= _SHORT and candidate_words[-len(words) :] == words:
+        return 4, length_difference
     return None
 
 
 def _is_typo(words: list[str], other_words: list[str], edits: int) -> bool:
+    """Whether two names, given as lists of words and ``edits`` edits apart, plausibly differ only by a typo."""
     typed = "".join(words)
     meant = "".join(other_words)
     if edits <= 1:
         is_short = max(len(typed), len(meant)) <= _SHORT
         return not is_short or typed[0] == meant[0] or sorted(typed) == sorted(meant)
-    # Words that both have are no evidence: write_orc is no typo of write_ipc.
+    # Ignore the words that both names share: write_orc is not a typo of write_ipc.
     typed = "".join([word for word in words if word not in other_words])
     meant = "".join([word for word in other_words if word not in words])
     length = max(len(typed), len(meant))
     if edits > 2 or length < _TWO_EDITS_MIN or typed[:1] != meant[:1]:
         return False
-    is_other_word = len(typed) == len(meant) and sorted(typed) != sorted(meant)  # as `rename` is for `resume`
+    is_other_word = len(typed) == len(meant) and sorted(typed) != sorted(meant)  # such as `rename` and `resume`
     return length >= _LONG or (typed[-1:] == meant[-1:] and not is_other_word)
 
 
 def _is_other_form(typed: str, meant: str) -> bool:
-    """Whether a word is at least the first half of another, or the other with an ending, such as ``sorted``."""
+    """Whether ``typed`` is at least the first half of ``meant``, or is ``meant`` plus a short suffix like "ed"."""
     if meant.startswith(typed):
         return len(typed) >= 3 and 2 * len(typed) >= len(meant)
     return typed.startswith(meant) and len(meant) >= _SHORT and len(typed) - len(meant) <= 3

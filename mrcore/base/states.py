@@ -1,10 +1,10 @@
 """Transition tables: the states of a job, a worker or a partition of a stream, and the events that change them.
 
-A table is data: rows of (state, event, next state, why). Its owner changes states through the table and in no other
-way, the diagrams in ``docs/internals/states/`` are drawn from it, and the simulator counts how often each row fired. An
-event that a state has no row for is a defect, and raises an error.
+A table is data: rows of (state, event, next state, reason). Its owner changes state only through the table, the
+diagrams in ``docs/internals/states/`` are generated from it, and the simulator counts how often each row fired. An
+event with no row for the current state is a bug, and raises an error.
 
-States and events have names for people and numbers for arrays, so that the states of a million tasks take a million
+States and events have both names and numbers. Arrays store the numbers, so the states of a million tasks take a million
 bytes.
 """
 
@@ -27,13 +27,13 @@ class Row(NamedTuple):
 
 
 class Table:
-    """The transitions of one kind of thing. States and events are numbered in the order in which rows name them.
+    """The transition table of a state machine. States and events are numbered in order of first appearance.
 
     Args:
-        name: of the kind.
-        initial: state of a new thing; its number is 0.
-        final: states that nothing leaves.
-        rows: the transitions; one at most for a state and an event.
+        name: the entity that has these states, such as "job".
+        initial: the initial state; its number is 0.
+        final: the terminal states.
+        rows: the transitions; at most one for each state and event.
 
     Raises:
         ValueError: two rows have the same state and event, a row leaves a final state, or a state is never reached.
@@ -47,9 +47,9 @@ class Table:
         self.states = tuple(dict.fromkeys([initial, *(state for row in rows for state in (row.source, row.target))]))
         self.events = tuple(dict.fromkeys(row.event for row in rows))
         if len({(row.source, row.event) for row in rows}) != len(rows):
-            raise ValueError(f"two transitions of a {name} begin alike")
-        if left := [row for row in rows if row.source in final and row.target != row.source]:
-            raise ValueError(f"a {name} leaves its final state: {left[0]}")
+            raise ValueError(f"two transitions of a {name} have the same state and event")
+        if leaving_final := [row for row in rows if row.source in final and row.target != row.source]:
+            raise ValueError(f"a transition of a {name} leaves its final state: {leaving_final[0]}")
         reached = {initial}
         for _ in self.states:
             reached |= {row.target for row in rows if row.source in reached}
@@ -66,7 +66,7 @@ class Table:
 
 
 class Machine:
-    """Steps through a table and counts the rows that fire.
+    """Applies the transitions of a table, and counts how often each one fires.
 
     Args:
         table: the transitions.
@@ -87,14 +87,16 @@ class Machine:
             self._rows[table.state(row.source) * self._width + table.event(row.event)] = number
 
     def step(self, state: int, event: int) -> int:
-        """Returns the next state.
+        """Returns the state that follows ``state`` on ``event``, and counts the transition.
 
         Raises:
-            AssertionError: the table does not know this event in this state: a defect of its owner.
+            AssertionError: the table has no such transition, which is a bug in the caller.
         """
         row = self._rows[state * self._width + event]
         if row < 0:
             table = self.table
-            raise AssertionError(f"a {table.name} that is {table.states[state]} was {table.events[event]}")
+            raise AssertionError(
+                f"invalid state transition: a {table.name} that is {table.states[state]} was {table.events[event]}"
+            )
         self.fired[row] += 1
         return self._targets[row]

@@ -1,7 +1,7 @@
-"""Escapes control codes in data that goes to a terminal, which would obey them: retitle, clear, or hide text.
+"""Escapes control codes in terminal output, so that data cannot retitle the window, clear it or hide text.
 
-C0 codes but TAB and LF, DEL, the C1 codes, and bytes that are not UTF-8 are written as ``\\x1b``. Pipes and files get
-the bytes as they are, and so does a terminal if ``MRCORE_RAW_CONTROL_CHARS`` is set to anything but ``0``.
+C0 codes except TAB and LF, DEL, the C1 codes, and invalid UTF-8 are written in the form ``\\x1b``. Pipes and files get
+the bytes unchanged, and so does a terminal if ``MRCORE_RAW_CONTROL_CHARS`` is set to anything but ``0``.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ _ESCAPES = {code: f"\\x{code:02x}" for code in (*range(0x20), *range(0x7F, 0xA0)
 
 
 def needs_escapes(fd: int) -> bool:
-    """Whether data for this descriptor is to be escaped."""
+    """Whether ``fd`` is a terminal, and the user has not disabled the escaping of control codes."""
     return os.isatty(fd) and os.environ.get("MRCORE_RAW_CONTROL_CHARS", "") in ("", "0")
 
 
 def discard_output(fd: int) -> None:
-    """Discards what Python still buffers for ``fd``, because Python would try to write it at exit and complain."""
+    """Redirects ``fd`` to /dev/null, so that Python does not report an error when it flushes its buffer at exit."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), fd)
 
 
@@ -32,7 +32,7 @@ def escape_controls(text: str) -> str:
 
 
 def escape_pieces(pieces: Iterable[bytes]) -> Iterator[bytes]:
-    """Yields a whole text with its control codes escaped."""
+    """Yields the blocks of a UTF-8 byte stream with their control codes escaped."""
     escaper = ControlEscaper()
     yield from map(escaper.feed, pieces)
     yield escaper.feed(b"", final=True)
@@ -45,5 +45,5 @@ class ControlEscaper:
         self._decoder = codecs.getincrementaldecoder("utf-8")("backslashreplace")
 
     def feed(self, piece: bytes, *, final: bool = False) -> bytes:
-        """Returns the complete characters so far; with ``final``, all that is left."""
+        """Returns the escaped bytes, holding back an incomplete last character unless ``final``."""
         return escape_controls(self._decoder.decode(piece, final)).encode()

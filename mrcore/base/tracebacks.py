@@ -1,4 +1,4 @@
-"""Writes the traceback of an error of mrcore for IPython and Jupyter: the user's own lines, and then the message."""
+"""Formats an mrcore error for IPython and Jupyter: only the user's own frames, followed by the message."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import re
 import sys
 import traceback
 
-FRAMES_MAX = 3  # of a failed function, and of the calls that started its job
+FRAMES_MAX = 3  # frames shown for the failed function, and again for the calls that started its job
 _HEADING = "Traceback (most recent call last):"
 _FRAME = re.compile(r'^  File "(.+)", line (\d+), in (.+)\n(?:    (.*)$)?', re.MULTILINE)
 
@@ -16,28 +16,42 @@ Frame = tuple[str, int, str, str]  # file, line number, function, and the line i
 
 
 def render(error: Exception) -> list[str]:
-    """Returns the lines that a notebook shows. Of a failed function, its own line comes first."""
+    """Returns the traceback lines for a notebook: the failed user function, the job's call site and the message."""
     if os.environ.get("MRCORE_TRACEBACK") == "full":
         return "".join(traceback.format_exception(error)).splitlines()
-    calls = [
+    call_frames = [
         (frame.f_code.co_filename, number, frame.f_code.co_name, "")
         for frame, number in traceback.walk_tb(error.__traceback__)
         if not _is_installed(frame.f_code.co_filename)
     ]
-    failed: str = getattr(error, "user_traceback", "")
-    inside = [(one[1], int(one[2]), one[3], one[4] or "") for one in _FRAME.finditer(failed.rpartition(_HEADING)[2])]
-    own = [frame for frame in inside if not _is_installed(frame[0])] or inside
-    lines = [*_lines(own), *(["in the job that was started by"] if own and calls else []), *_lines(calls)]
-    notes = [note.removeprefix(": ") for note in getattr(error, "__notes__", ()) if note != failed]
+    user_traceback: str = getattr(error, "user_traceback", "")
+    function_frames = [
+        (match[1], int(match[2]), match[3], match[4] or "")
+        for match in _FRAME.finditer(user_traceback.rpartition(_HEADING)[2])
+    ]
+    user_frames = [frame for frame in function_frames if not _is_installed(frame[0])] or function_frames
+    lines = [
+        *_lines(user_frames),
+        *(["in the job that was started by"] if user_frames and call_frames else []),
+        *_lines(call_frames),
+    ]
+    notes = [note.removeprefix(": ") for note in getattr(error, "__notes__", ()) if note != user_traceback]
     message = str(error)
-    if own:
-        is_whole = len(inside) == len(own) <= FRAMES_MAX and failed.count(_HEADING) == 1
-        message = message.replace(": see its traceback", "" if is_whole else ": its user_traceback has all frames")
+    if user_frames:
+        shows_all_frames = (
+            len(function_frames) == len(user_frames) <= FRAMES_MAX and user_traceback.count(_HEADING) == 1
+        )
+        message = message.replace(
+            ": see its traceback", "" if shows_all_frames else ": its user_traceback has all frames"
+        )
     return [*lines, f"{type(error).__name__}: {message}", *notes]
 
 
 def _lines(frames: list[Frame]) -> list[str]:
-    """Returns the innermost frames with their source. Workers lack the source of cells, but this process has it."""
+    """Formats the innermost frames with their source lines.
+
+    Missing lines are looked up in this process, because workers do not have the source of notebook cells.
+    """
     lines = []
     for file, number, function, source in frames[-FRAMES_MAX:]:
         lines.append(f"{_place_of(file)}, line {number}" + (f", in {function}" if function != "<module>" else ""))
@@ -47,6 +61,7 @@ def _lines(frames: list[Frame]) -> list[str]:
 
 
 def _place_of(file: str) -> str:
+    """Returns IPython's label for a code file, such as ``Cell In[3]``, or else ``File PATH``."""
     shell = sys.modules["IPython"].get_ipython() if "IPython" in sys.modules else None
     name_of = getattr(getattr(shell, "compile", None), "format_code_name", None)
     return " ".join((name_of and name_of(file)) or ("File", file))
@@ -55,5 +70,5 @@ def _place_of(file: str) -> str:
 def _is_installed(file: str) -> bool:
     """Whether a file belongs to Python, to mrcore or to another installed package."""
     package = os.path.dirname(os.path.dirname(__file__))
-    homes = (os.path.dirname(os.__file__) + os.sep, package + os.sep, "<frozen ")
-    return file.startswith(homes) or "-packages/" in file or file.endswith((".pyx", ".pxi"))
+    prefixes = (os.path.dirname(os.__file__) + os.sep, package + os.sep, "<frozen ")
+    return file.startswith(prefixes) or "-packages/" in file or file.endswith((".pyx", ".pxi"))

@@ -17,17 +17,17 @@ if TYPE_CHECKING:
 else:
 
     class _Methods:
-        """Those of :func:`collections.namedtuple`. They are copied, so that the only base class is ``tuple``."""
+        """The methods of :func:`collections.namedtuple`. They are copied in, so ``tuple`` is the only base class."""
 
         @classmethod
         def _make(cls, iterable):
             return cls(*iterable)
 
         def _replace(self, /, **changes):
-            made = tuple.__new__(type(self), map(changes.pop, self._fields, self))
+            result = tuple.__new__(type(self), map(changes.pop, self._fields, self))
             if changes:
                 raise ValueError(f"unexpected field names: {list(changes)!r}")
-            return made
+            return result
 
         __replace__ = _replace
 
@@ -35,30 +35,36 @@ else:
             return dict(zip(self._fields, self, strict=True))
 
         def __repr__(self):
-            shown = [f"{name}={value!r}" for name, value in zip(self._fields, self, strict=True)]
-            return f"{type(self).__name__}({', '.join(shown)})"
+            items = [f"{name}={value!r}" for name, value in zip(self._fields, self, strict=True)]
+            return f"{type(self).__name__}({', '.join(items)})"
 
         def __getnewargs__(self):
             return tuple(self)
 
-    _METHODS = {name: one for name, one in vars(_Methods).items() if isinstance(one, types.FunctionType | classmethod)}
+    _METHODS = {
+        name: member for name, member in vars(_Methods).items() if isinstance(member, types.FunctionType | classmethod)
+    }
 
     @functools.cache
     def _template(count):
-        """Returns the code of a constructor, and the getters, for all classes with so many fields."""
+        """Returns the constructor code and the field getters shared by all classes with ``count`` fields."""
         names = [f"field{index}" for index in range(count)]
-        listed = "".join([f"{name}, " for name in names])
+        parameters = "".join([f"{name}, " for name in names])
         getters = collections.namedtuple("Template", names)
-        return eval(f"lambda cls, {listed}: new(cls, ({listed}))").__code__, [getattr(getters, name) for name in names]
+        return eval(f"lambda cls, {parameters}: new(cls, ({parameters}))").__code__, [
+            getattr(getters, name) for name in names
+        ]
 
     class _Definition(type):
+        """The metaclass that turns an annotated class body into a subclass of ``tuple``."""
+
         def __new__(mcs, name, bases, namespace):
             if not bases:
                 return super().__new__(mcs, name, bases, namespace)
             fields = tuple(namespace.get("__annotations__", ()))
             defaults = {field: namespace[field] for field in fields if field in namespace}
             if len(bases) > 1 or tuple(defaults) != fields[len(fields) - len(defaults) :]:
-                raise TypeError(f"{name} has another base class, or a required field behind an optional one")
+                raise TypeError(f"{name} has another base class, or a required field after an optional one")
             code, getters = _template(len(fields))
             code = code.replace(co_varnames=("_cls", *fields))
             new = types.FunctionType(code, {"new": tuple.__new__}, "__new__", tuple(defaults.values()))
@@ -69,4 +75,4 @@ else:
             return type(name, (tuple,), _METHODS | namespace)
 
     class NamedTuple(metaclass=_Definition):
-        """The base class in a definition."""
+        """Subclass this with annotated fields, as with :class:`typing.NamedTuple`."""

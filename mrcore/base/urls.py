@@ -1,7 +1,7 @@
-"""URLs in the place of paths. The system would take ``s3://bucket/key`` for a local folder named ``s3:``.
+"""Recognizes and validates URLs given as paths. The OS would read ``s3://bucket/key`` as a directory ``s3:``.
 
 A URL is ``ROOT/KEY``, and its root is ``scheme://authority``. Keys are literal: nothing is percent-decoded, and ``?``
-and ``#`` are ordinary characters. Only HTTP URLs follow RFC 3986. ``cluster:NAME`` and ``HOST:PATH`` are no URLs.
+and ``#`` are ordinary characters. Only HTTP URLs follow RFC 3986. ``cluster:NAME`` and ``HOST:PATH`` are not URLs.
 """
 
 from __future__ import annotations
@@ -17,22 +17,23 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 _URL = r"(?s)((?:[A-Za-z][A-Za-z0-9+.-]*::)*[A-Za-z][A-Za-z0-9+.-]*)://(.*)"  # fsspec chains schemes with ::
-_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|wasbs?|hdfs|hf|https?|file):/(?!/)"  # pathlib makes one slash of two
-_HTTP_USER = r"(?:(?<=http://)|(?<=https://))(?!\d{1,4}@)[^/@?#\s]+@"  # may be a token; a number is ours
+_FOLDED = r"^(s3a?|gs|gcs|az|abfss?|wasbs?|hdfs|hf|https?|file):/(?!/)"  # pathlib collapses // to /
+# The user name of an HTTP URL may be a secret token. A short number in that position was added by mrcore.
+_HTTP_USER = r"(?:(?<=http://)|(?<=https://))(?!\d{1,4}@)[^/@?#\s]+@"
 _PASSWORD = rf"(?:(?<=://)[^/@\s]*:[^/\s]*@|{_HTTP_USER})"
-_SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # behind the question mark
+_SIGNATURE = r"(?:[^\s'\"]*&)?[\w-]*(?:sig|signature|token|secret|password|key)="  # matched after the question mark
 _QUERY = rf"(?i)(\bhttps?://[^?\s]*|://[^?\s]*(?=\?{_SIGNATURE}))\?[^\s'\"]+(?<!:)"
 _ALIASES = {"s3a": "s3", "gcs": "gs", "azure": "az", "abfs": "az", "abfss": "az", "wasb": "az", "wasbs": "az"}
 ACCESS_POINT = r"arn:[\w-]+:s3[\w-]*:[\w-]*:[0-9]+:(?:outpost[/:][\w-]+[/:])?accesspoint[/:][\w.-]+"
-"""The ARN that stands in the place of a bucket of S3. Its slashes belong to the root of the URL."""
+"""Matches an S3 access point ARN used instead of a bucket name. Its slashes belong to the root of the URL."""
 OBJECT = b"\0\0"
-"""Begins the reference of an object, and no other path."""
+"""The prefix of an object reference (see :meth:`StoredObject.reference`). No real path starts with it."""
 stop_checks: dict[int, Callable[[], None]] = {}
-"""By thread, what it calls while it waits for a store: that raises an error if its job is to stop."""
+"""By thread ID, a function to call while waiting for an object store. It raises if the thread's job must stop."""
 
 
 class StoredObject(NamedTuple):
-    """One version of an object in a store, or a folder in a listing. It names no endpoint and no secret."""
+    """One version of an object in a store, or a directory in a listing. It contains no endpoint and no secret."""
 
     url: str
     size: int
@@ -40,12 +41,13 @@ class StoredObject(NamedTuple):
 
     @property
     def is_folder(self) -> bool:
-        """Whether it is a folder of a listing."""
+        """Whether this is a directory entry of a listing."""
         return self.url.endswith("/")
 
     def reference(self) -> bytes:
-        """Returns a path under which any process can open this version with
-        :mod:`mrcore.storage.inputs.remote_files`.
+        """Returns a pseudo-path that identifies this version of the object.
+
+        Any process can open it with :mod:`mrcore.storage.inputs.remote_files`.
         """
         return OBJECT + f"{self.size}\0{self.url}\0{self.version}".encode()
 
@@ -58,26 +60,26 @@ def is_url(path: str | bytes) -> bool:
 
 
 def is_http(url: str) -> bool:
-    """Whether a URL is one of HTTP or HTTPS."""
+    """Whether a URL has the scheme ``http`` or ``https``."""
     return url.startswith(("http://", "https://"))
 
 
 def split_url(url: str) -> tuple[str, str]:
-    """Returns the root and the key of a URL."""
+    """Splits a URL into its root (``scheme://authority``) and its key."""
     arn = re.match(f"s3a?://{ACCESS_POINT}", url) if "://arn:" in url else None
     slash = url.find("/", arn.end() if arn else url.index("://") + 3)
     return (url, "") if slash < 0 else (url[:slash], url[slash + 1 :])
 
 
 def is_under_url(url: str, prefix: str) -> bool:
-    """Whether a URL is a prefix or lies below it, by whole names. ``s3://`` is a prefix of all its buckets."""
+    """Whether ``url`` equals ``prefix`` or is under it, by whole path components. ``s3://`` covers all buckets."""
     if prefix.endswith("://"):
         return url.startswith(prefix)
     return f"{url}/".startswith(prefix.rstrip("/") + "/")
 
 
 def canonical_url(url: str) -> str:
-    """Returns a URL with one name for schemes that have several."""
+    """Returns a URL with a scheme alias replaced by its canonical name, such as ``s3`` for ``s3a``."""
     scheme, _, rest = url.partition("://")
     return f"{_ALIASES.get(scheme, scheme)}://{rest}"
 
@@ -88,14 +90,14 @@ def has_secret(text: str) -> bool:
 
 
 def refuse_folded(path: str) -> None:
-    """Raises UsageError if a path is a URL that has lost a slash, as by ``os.path.normpath``."""
+    """Raises UsageError for a URL whose ``//`` was collapsed to ``/``, for example by ``os.path.normpath``."""
     if ":/" in path and (url := re.sub(_FOLDED, r"\1://", path)) != path:
-        how = f"write {shown(without_secrets(url))}; for a local folder of that name, put ./ before it"
-        raise UsageError(f"a URL needs two slashes: {how}")
+        remedy = f"write {shown(without_secrets(url))}; for a local directory of that name, put ./ before it"
+        raise UsageError(f"a URL needs two slashes: {remedy}")
 
 
 def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
-    """Returns a path as str or bytes. A URL gets back the slash that ``pathlib`` has removed."""
+    """Returns ``os.fspath(path)``, restoring the ``//`` that ``pathlib`` collapses in a URL."""
     if isinstance(path, str | bytes):
         return path
     text = os.fspath(path)
@@ -103,18 +105,18 @@ def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
 
 
 def without_secrets(text: str) -> str:
-    """Returns a text without the passwords and the HTTP queries of its URLs. A query may be a signature."""
+    """Returns ``text`` with the passwords and HTTP queries of its URLs redacted. A query may contain a signature."""
     return re.sub(_QUERY, r"\1?...", re.sub(_PASSWORD, "...@", text)) if "://" in text else text
 
 
 def checked_url(path: str | bytes, what: str) -> str:
-    """Returns a URL with its scheme in lower case.
+    """Validates an object store URL, and returns it with its scheme in lower case.
 
     Args:
         what: the role of the path, for the message: ``input`` or ``output``.
 
     Raises:
-        UsageError: no store can have it, or it contains a password.
+        UsageError: the URL is malformed or unsupported, or contains a secret.
     """
     scheme, _, rest = os.fsdecode(path).partition("://")
     url = f"{scheme.lower()}://{rest}"
@@ -122,20 +124,20 @@ def checked_url(path: str | bytes, what: str) -> str:
     if scheme.lower() == "file":
         raise UsageError(f"{what} is a file URL: {shown(url)}: use the plain path: /{shown(key)}")
     if "::" in scheme:
-        why = "chained URLs are not supported: name the object itself"
+        problem = "chained URLs are not supported: name the object itself"
     elif re.search(_PASSWORD, root):
-        why = "it contains a password, which others could see: pass that in the options of mr.configure_store()"
+        problem = "it contains a password, which others could see: pass that in the options of mr.configure_store()"
     elif not is_http(url) and has_secret(url):
-        why = "it contains a signature: remove that, and put it into the environment, as in AZURE_STORAGE_SAS_TOKEN"
+        problem = "it contains a signature: remove that, and put it into the environment, as in AZURE_STORAGE_SAS_TOKEN"
     elif not url.isprintable() and re.search(r"[\0-\x1f\x7f\ud800-\udfff]", url):
-        why = "it contains a control character, or is not UTF-8: rename the object"
+        problem = "it contains a control character, or is not UTF-8: rename the object"
     elif root.endswith("://") and scheme.lower() != "hdfs":
-        why = f"it names no bucket or host: write {root}NAME/PATH"
+        problem = f"it names no bucket or host: write {root}NAME/PATH"
     elif not is_http(url) and key and not {"", ".", ".."}.isdisjoint(key.removesuffix("/").split("/")):
-        why = "it contains //, . or .. as a name: remove that"
+        problem = "it contains //, . or .. as a name: remove that"
     else:
         return url
-    raise UsageError(f"invalid {what} URL: {shown(without_secrets(url))}: {why}")
+    raise UsageError(f"invalid {what} URL: {shown(without_secrets(url))}: {problem}")
 
 
 def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None:
@@ -148,5 +150,5 @@ def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None
         scheme = text.partition("://")[0]
         key = split_url(text)[1]
         remedy = f"use the plain path: /{shown(key)}" if scheme.lower() == "file" else "use a local path"
-        local = f"for a local folder named {scheme}: put ./ before it"
-        raise UsageError(f"{what} cannot be a URL: {shown(without_secrets(text))}: {remedy}; {local}")
+        local_hint = f"for a local directory named {scheme}: put ./ before it"
+        raise UsageError(f"{what} cannot be a URL: {shown(without_secrets(text))}: {remedy}; {local_hint}")
