@@ -54,7 +54,7 @@ class Table:
         for _ in self.states:
             reached |= {row.target for row in rows if row.source in reached}
         if unreached := [state for state in self.states if state not in reached]:
-            raise ValueError(f"a {name} is never {unreached[0]}")
+            raise ValueError(f"the state {unreached[0]} of a {name} is unreachable")
 
     def state(self, name: str) -> int:
         """Returns the number of a state."""
