@@ -6,6 +6,15 @@
 >>> counts.write_tsv("out/", executor=mr.Local(workers=4))
 
 Public names are imported lazily on first use, so importing mrcore costs almost nothing.
+
+To read the source, follow a batch job: ``dataflow`` (the API) builds a ``plan``, ``runtime`` drives its ``stages``, the
+``scheduler`` assigns the tasks to ``executors``, and ``engine`` runs each task with the native ``kernels``.
+
+- Data: ``formats`` (CSV, JSON, Parquet, Arrow), ``storage`` (files and object stores) and ``corpus`` (documents).
+- Streams: ``streaming``, ``windowing``, ``connectors`` and ``views``.
+- Clusters: ``distributed`` (the processes), ``cluster`` (protocols without I/O), ``net``, ``wire`` and ``transfer``.
+- Front ends: ``cli``, the job ``service`` and its ``client``.
+- Support: ``base``, ``errors``, ``resources``, ``telemetry``, ``bench``, ``testing`` and ``moved`` (old module names).
 """
 
 from __future__ import annotations
@@ -117,7 +126,7 @@ _DEFINED_IN = {
 
 __all__ = sorted(_DEFINED_IN)
 
-_UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names alone
+_UNLISTED = {  # not in __all__, so that `import *` does not shadow Python's own names
     "all": ("mrcore.dataflow.expr.expressions", "all_columns"),
     "len": ("mrcore.dataflow.expr.expressions", "row_count"),
     **{name: ("mrcore.dataflow.expr.time_functions", name) for name in ("date", "datetime")},
@@ -125,13 +134,15 @@ _UNLISTED = {  # not in __all__, so that `import *` leaves Python's own names al
 
 
 class DataType(str):
-    """The name of a type, which ``col()`` can tell from that of a column. Expressions have numbers of 64 bits.
+    """A type name, as a ``str`` subclass so that ``col()`` can distinguish it from a column name.
+
+    Expressions always compute with 64-bit numbers.
 
     Attributes:
-        family: the name in Polars of a type that takes parameters, such as ``Datetime``; else empty.
-        width: the name of a type such as ``int8``, whose range or precision ``cast()`` can apply; else empty.
-        time_unit: of a ``Datetime``.
-        inner: the type of the elements of a ``List``.
+        family: the Polars name of a parameterized type, such as ``Datetime``; otherwise empty.
+        width: a sized type such as ``int8``, whose range or precision ``cast()`` can apply; otherwise empty.
+        time_unit: the resolution of a ``Datetime``.
+        inner: the element type of a ``List``.
     """
 
     family: str
@@ -314,7 +325,7 @@ if TYPE_CHECKING:
 
 
 class _MovedModuleFinder:
-    """The last finder on ``sys.meta_path``: see :mod:`mrcore.moved`."""
+    """Resolves the old names of moved modules, as the last finder on ``sys.meta_path``; see :mod:`mrcore.moved`."""
 
     @staticmethod
     def find_spec(name: str, path: object = None, target: object = None) -> ModuleSpec | None:
@@ -330,6 +341,7 @@ _sys.meta_path.append(_MovedModuleFinder())
 
 
 def __getattr__(name: str) -> object:
+    """Imports a public name on first use. For an unknown name, raises an error with a suggestion."""
     import importlib
 
     if name in _UNLISTED:
@@ -337,7 +349,8 @@ def __getattr__(name: str) -> object:
     if name not in _DEFINED_IN:
         from importlib.machinery import PathFinder
 
-        if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):  # `from mrcore import` asks
+        # `from mrcore import submodule` first probes for an attribute, and needs only a plain AttributeError.
+        if name.startswith("_") or PathFinder.find_spec(f"{__name__}.{name}", __path__):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         raise importlib.import_module("mrcore.dataflow.diagnostics.guesses").unknown_name(__name__, name, __all__)
     importlib.import_module("mrcore.base.importing").install_finder()

@@ -34,18 +34,19 @@ class MrcoreError(Exception):
     """
 
     exit_code = 1
-    _is_local = False  # another machine may not meet it
+    _is_local = False  # the failure may be specific to this machine
     _is_fenced = False  # another driver has taken over the output
-    _may_widen: bool | None = None  # its job may run again with the types of all rows; None: no job has run
-    _job_id = ""  # of that job, in the history
-    _mismatch = ""  # of a type error, its text without the lowered call; see type_error()
-    _columns: tuple[str, ...] = ()  # that this call reads
+    # Whether the job may be rerun with types inferred from all rows; None if no job has run.
+    _may_widen: bool | None = None
+    _job_id = ""  # the failed job's ID in the history
+    _mismatch = ""  # for a type error, its text without the lowered call; see type_error()
+    _columns: tuple[str, ...] = ()  # for a type error, the columns that the call reads
 
     def __str__(self) -> str:
         return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
 
     def _render_traceback_(self) -> list[str]:
-        """The traceback that IPython and Jupyter show."""
+        """Returns the traceback lines that IPython and Jupyter show."""
         from mrcore.base.tracebacks import render
 
         return render(self)
@@ -111,13 +112,13 @@ class OutputExistsError(MrcoreError):
     """
 
     exit_code = 4
-    is_final = False  # another attempt of a task would meet it, too
+    is_final = False  # whether a retry of the task would fail in the same way
 
 
 class StoreUnavailableError(MrcoreError):
-    """A store has not answered for longer than its ``retry_timeout``, or its credentials have expired.
+    """An object store has not responded within its ``retry_timeout``, or its credentials have expired.
 
-    The finished tasks of the job stay, so it can be resumed. The error is also an :class:`InputError` or an
+    The job's finished tasks are kept, so it can be resumed. The error is also an :class:`InputError` or an
     :class:`OutputExistsError`, and has the exit status of that class.
     """
 
@@ -131,10 +132,10 @@ class OutputUnavailableError(StoreUnavailableError, OutputExistsError):
 
 
 class Unavailable(MrcoreError):
-    """The server of a source or sink cannot be reached, and may be back later.
+    """The server of a source or sink is temporarily unreachable.
 
-    A :class:`mrcore.StreamSource` or :class:`mrcore.StreamSink` raises it to have the call repeated. A stream waits
-    for as long as that takes. It fails with this error if it is stopped meanwhile, or if it has never started before.
+    A :class:`mrcore.StreamSource` or :class:`mrcore.StreamSink` raises it to have the call retried. The stream retries
+    indefinitely. It fails with this error only if it is stopped meanwhile, or if it has never started before.
     """
 
 
@@ -212,8 +213,8 @@ class AuthenticationError(MrcoreError):
 class suppress_unless_outage:  # noqa: N801 - it is used as contextlib.suppress is
     """Suppresses errors as ``contextlib.suppress`` does, except a :class:`StoreUnavailableError`.
 
-    Planning does without what it cannot read, and leaves the report to a task. But a store may be back by then, and the
-    job would succeed with a plan that depends on the outage.
+    Planning ignores input that it cannot read, and lets a task report the error. After an outage, however, the task may
+    succeed, and the job would finish with a plan that was built from incomplete information.
     """
 
     def __init__(self, *kinds: type[BaseException]) -> None:
@@ -227,7 +228,7 @@ class suppress_unless_outage:  # noqa: N801 - it is used as contextlib.suppress 
 
 
 def short_tracebacks(public: F) -> F:
-    """Decorates a function whose errors reach the user without the frames of mrcore."""
+    """Decorates a public function so that the tracebacks of its errors omit mrcore's own frames."""
     import functools
 
     @functools.wraps(public)
@@ -236,31 +237,35 @@ def short_tracebacks(public: F) -> F:
             return public(*arguments, **keywords)
         except (MrcoreError, KeyboardInterrupt) as error:
             shorten_traceback(error)
-            raise  # unlike `raise error`, this does not add the present frame again
+            raise  # unlike `raise error`, this does not add the current frame again
 
     return call  # type: ignore[return-value]
 
 
 def shorten_traceback(error: BaseException) -> None:
-    """Keeps only the user's frames in an error and its causes, if the function that has caught it is the outermost."""
+    """Removes all but the user's frames from the tracebacks of an error and its causes.
+
+    Does nothing if the function that caught the error was itself called by mrcore, or with ``MRCORE_TRACEBACK=full``.
+    """
     caller = sys._getframe(1).f_back
     if os.environ.get("MRCORE_TRACEBACK") == "full" or (caller is not None and _package_of(caller) == "mrcore"):
         return
-    if getattr(error, "exit_code", 1) != 1 and hasattr(error, "__notes__"):  # no defect: a worker's frames say nothing
+    # Such an exit code rules out a bug in mrcore, so drop the worker's traceback as well.
+    if getattr(error, "exit_code", 1) != 1 and hasattr(error, "__notes__"):
         error.__notes__ = [note for note in error.__notes__ if note and not note.startswith("Traceback (")]
-    link: BaseException | None = error
-    field = BaseException.__dict__["__traceback__"]  # a user's exception may override the attribute
-    while link is not None and (entry := field.__get__(link)) and _package_of(entry.tb_frame) == "mrcore":
+    current: BaseException | None = error
+    descriptor = BaseException.__dict__["__traceback__"]  # a user's exception may override the attribute
+    while current is not None and (entry := descriptor.__get__(current)) and _package_of(entry.tb_frame) == "mrcore":
         entries = []
-        kept = None
+        shortened = None
         while entry is not None:
             entries.append(entry)
             entry = entry.tb_next
-        for one in reversed(entries):
-            if _is_users(one.tb_frame):
-                kept = type(one)(kept, one.tb_frame, one.tb_lasti, one.tb_lineno)
-        field.__set__(link, kept)
-        link = link.__cause__
+        for original in reversed(entries):
+            if _is_users(original.tb_frame):
+                shortened = type(original)(shortened, original.tb_frame, original.tb_lasti, original.tb_lineno)
+        descriptor.__set__(current, shortened)
+        current = current.__cause__
 
 
 def _is_users(frame: FrameType) -> bool:
@@ -273,15 +278,16 @@ def _package_of(frame: FrameType) -> str:
 
 
 def local_fault(error: E) -> E:
-    """Marks an error as one that another machine may not meet, so that a cluster tries the task there."""
+    """Marks an error as specific to this machine, so that a cluster retries the task elsewhere, and returns it."""
     error._is_local = True
     return error
 
 
 def type_error(subject: str, reason: str, columns: Iterable[str] = ()) -> UsageError:
-    """Returns the error for a lowered call, if there is one, that does not take the types of some columns.
+    """Returns the UsageError for an operation that does not accept the types of ``columns``.
 
-    The public method that fails puts the user's own call in its place; see :mod:`mrcore.dataflow.expr.type_errors`.
+    ``subject`` is the lowered call, or empty. The failing public method replaces it with the call that the user wrote;
+    see :mod:`mrcore.dataflow.expr.type_errors`.
     """
     error = UsageError(f"{subject}: {reason}" if subject else reason)
     error._mismatch = reason
@@ -290,7 +296,7 @@ def type_error(subject: str, reason: str, columns: Iterable[str] = ()) -> UsageE
 
 
 def class_name(error: BaseException) -> str:
-    """Returns the name by which another process can raise an error: that of its nearest class in this module."""
+    """Returns the name of the error's nearest class in this module, with which another process can re-raise it."""
     return next((kind for kind in type(error).__mro__ if kind.__module__ == __name__), type(error)).__name__
 
 
@@ -303,7 +309,7 @@ def shown(path: bytes | str) -> str:
 
 
 def plain_text(text: str) -> str:
-    """Returns a text that UTF-8 can encode, so that a message can carry it: lone surrogates are escaped."""
+    """Returns ``text`` with lone surrogates escaped, so that it can be encoded as UTF-8 and sent in a message."""
     return text.encode("utf-8", "backslashreplace").decode()
 
 
@@ -313,14 +319,14 @@ def reason(error: OSError) -> str:
 
 
 def did_you_mean(name: str, known: Iterable[str], then: str = "") -> str:
-    """Returns ``: did you mean 'this'?`` for a message about a mistyped name; empty if it is no likely slip for any.
+    """Returns the message suffix ``: did you mean 'this'?`` for a mistyped name, or "" if no known name is close.
 
     Args:
-        then: the rest of the message, which follows as a sentence of its own, or else after a colon.
+        then: the rest of the message. It is appended as a new sentence after a suggestion, and otherwise after a colon.
     """
     from mrcore.base.spelling import likely_meant
 
-    meant = likely_meant(name, known)
-    if meant is None:
+    suggestion = likely_meant(name, known)
+    if suggestion is None:
         return then and f": {then}"
-    return f": did you mean {meant!r}? {then[:1].upper()}{then[1:]}".rstrip()
+    return f": did you mean {suggestion!r}? {then[:1].upper()}{then[1:]}".rstrip()

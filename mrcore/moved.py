@@ -1,8 +1,8 @@
 """Resolves the names that modules had in earlier releases.
 
-Stream checkpoints and the bundles of the service are pickles, which name the modules of their classes. A bundle also
-has its own call of ``pickle.load``, so a custom unpickler would not reach it. Instead, ``import mrcore`` appends a
-finder to ``sys.meta_path``, which Python asks only for modules that do not exist.
+Stream checkpoints and service bundles are pickles, which contain the module names of their classes. A bundle also calls
+``pickle.load`` itself, so a custom unpickler would not be enough. Instead, ``import mrcore`` appends a finder to
+``sys.meta_path``, which Python consults only for modules that do not exist.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ SPLIT_PACKAGES = {
         "mrcore.dataflow.unbounded",
     ),
 }
-"""Packages, and the packages to which their modules have moved under the same names."""
+"""Maps a package to the packages into which its modules have moved without being renamed."""
 RENAMED_MODULES: dict[str, str] = {
     "mrcore.connectors.files.lending": "mrcore.connectors.files.delegation",
     "mrcore.connectors.files.stillness": "mrcore.connectors.files.idle_timer",
@@ -184,7 +184,7 @@ RENAMED_MODULES: dict[str, str] = {
     "mrcore.plan.physical.without_combiners": "mrcore.plan.rewrite.without_combiners",
     "mrcore.plan.physical.row_shuffles": "mrcore.plan.rewrite.row_shuffles",
 }
-"""Modules that have another name, and that name. Fingerprints read this table backwards, so a merge is not listed."""
+"""Maps old module names to new ones. Fingerprints invert this table, so it must not contain merges."""
 MERGED_MODULES = {
     "mrcore.dataflow.ordered_functions": "mrcore.engine.functions.stored_windows",
     "mrcore.distributed.pbft.start": "mrcore.distributed.pbft.pbft_coordinator",
@@ -207,20 +207,20 @@ MERGED_MODULES = {
     "mrcore.engine.text.reduce_task": "mrcore.stages.text.tasks",
     "mrcore.runtime.stages.timed_row_tasks": "mrcore.stages.keyed.driver",
 }
-"""Modules that were merged into others, or went back to their first names, and the modules that have their classes."""
+"""Maps modules that were merged, or renamed back to their first names, to the modules that now have their classes."""
 MOVED_DEFINITIONS = {"mrcore.formats.text.key_extraction.KeyExtraction": "mrcore.engine.spec"}
-"""Classes and functions that have left a module, and that module. It still imports them, for the sake of pickles."""
+"""Maps a moved class or function to its former module, which still imports it so that old pickles load."""
 
 
 def find_moved(name: str) -> ModuleSpec | None:
     """Returns the spec of an alias for a module that has moved; None for any other name.
 
-    The alias may lead to a name that has moved again, whose import comes back here.
+    The alias may point to a module that has moved again. Importing that module then calls this function once more.
     """
     package, _, last = name.rpartition(".")
-    places = (f"{place}.{last}" for place in SPLIT_PACKAGES.get(package, ()))
+    candidates = (f"{new_package}.{last}" for new_package in SPLIT_PACKAGES.get(package, ()))
     target = RENAMED_MODULES.get(name) or MERGED_MODULES.get(name)
-    target = target or next(filter(importlib.util.find_spec, places), None)
+    target = target or next(filter(importlib.util.find_spec, candidates), None)
     if target is None:
         return None
     is_package = name in SPLIT_PACKAGES
@@ -232,17 +232,17 @@ def original_name(name: str) -> str:
     """Returns the name that a module had before all its moves. Fingerprints use it, so that jobs stay resumable."""
     package, _, last = name.rpartition(".")
     earlier_names = [old for old, new in RENAMED_MODULES.items() if new == name]
-    earlier_names += [f"{old}.{last}" for old, places in SPLIT_PACKAGES.items() if package in places]
+    earlier_names += [f"{old}.{last}" for old, new_packages in SPLIT_PACKAGES.items() if package in new_packages]
     return original_name(earlier_names[0]) if earlier_names else name
 
 
 def original_module(module: str, name: str) -> str:
-    """Returns the first name of the module that first had a class or function."""
+    """Returns the original name of the module in which a class or function was first defined."""
     return original_name(MOVED_DEFINITIONS.get(f"{module}.{name}", module))
 
 
 class _AliasLoader:
-    """Makes an old name refer to the module itself, so that its classes exist only once."""
+    """Loads an old module name as an alias of the current module, so that its classes exist only once."""
 
     def create_module(self, spec: ModuleSpec) -> None:
         return None

@@ -1,8 +1,8 @@
-"""Finds out what this process may use of the machine: processors, memory, file descriptors; and how right its clock is.
+"""Queries the system for this process's CPU, memory and descriptor limits, and for mounts, processes and the clock.
 
-The limits of control groups count: in a container of 2 GiB on a machine of 256 GiB, the memory is 2 GiB. The functions
-read the limits of the process's own group and of all groups above it, in hierarchies of version 2 and of version 1. A
-limit that they cannot read counts as no limit.
+Control group limits are respected: in a 2 GiB container on a 256 GiB machine, the memory is 2 GiB. The functions read
+the limits of the process's own group and of all its ancestors, for cgroup v1 and v2. An unreadable limit counts as no
+limit.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ CGROUP_ROOT = "/sys/fs/cgroup"
 MEMINFO = "/proc/meminfo"
 OWN_GROUPS = "/proc/self/cgroup"
 MOUNTS = "/proc/self/mounts"
-_NO_LIMIT = 1 << 62  # version 1 shows a number above this
+_NO_LIMIT = 1 << 62  # cgroup v1 reports "unlimited" as a number above this
 _RECLAIMABLE = ("inactive_file", "active_file", "slab_reclaimable")  # tmpfs and shared memory are in none of them
 _NETWORK = (
     "nfs", "nfs4", "cifs", "smb3", "smbfs", "9p", "virtiofs", "vboxsf", "afs", "ceph", "lustre", "gpfs", "beegfs",
@@ -58,7 +58,7 @@ def available_memory() -> int:
 
 
 def address_space_limit() -> int | None:
-    """Returns the bytes that this process, and each of its children, may map (``ulimit -v``); None: any number."""
+    """Returns the address space limit (``ulimit -v``) of this process and each child in bytes, or None if unlimited."""
     import resource
 
     soft, _ = resource.getrlimit(resource.RLIMIT_AS)
@@ -68,9 +68,9 @@ def address_space_limit() -> int | None:
 class MemoryLimit(NamedTuple):
     """The memory limit of a control group, in bytes."""
 
-    file: str  # that sets it
+    file: str  # the cgroup file that sets the limit
     size: int
-    available: int  # with the caches that the kernel drops when memory is needed
+    available: int  # includes caches that the kernel can reclaim
 
 
 def memory_limits() -> list[MemoryLimit]:
@@ -87,20 +87,20 @@ def memory_limits() -> list[MemoryLimit]:
         names = ("memory.max", "memory.high") if is_v2 else ("memory.limit_in_bytes",)
         sizes = [(int(text), name) for name in names if (text := _read(f"{group}/{name}")).isdecimal()]
         stat = _memory_stat(group) if sizes else {}
-        if "hierarchical_memory_limit" in stat:  # version 1: of a group above that a container does not see
+        if "hierarchical_memory_limit" in stat:  # v1: covers ancestors that are invisible in a container
             sizes.append((stat["hierarchical_memory_limit"], "memory.stat"))
-            if min(sizes)[0] >= _NO_LIMIT:  # so no group above has one, and their statistics are slow to read
+            if min(sizes)[0] >= _NO_LIMIT:  # no ancestor has a limit, and their statistics are slow to read
                 break
         size, name = min(sizes, default=(_NO_LIMIT, ""))
         if size < _NO_LIMIT:
-            # The usage includes the groups below. In version 1, only the numbers named total_ do so, too.
+            # The usage includes descendant groups. In v1, only the statistics prefixed with total_ do so too.
             cached = sum(stat.get(f"total_{kind}", stat.get(kind, 0)) for kind in _RECLAIMABLE)
             limits.append(MemoryLimit(f"{group}/{name}", size, max(0, size - max(0, int(used) - cached))))
     return limits
 
 
 def file_system_type(path: str | bytes) -> str:
-    """Returns the type of the file system of a path, such as ``ext4``, ``nfs4`` or ``fuse.sshfs``; empty: unknown."""
+    """Returns the type of a path's file system, such as ``ext4``, ``nfs4`` or ``fuse.sshfs``, or "" if unknown."""
     return _mount_of(path)[0]
 
 
@@ -110,7 +110,7 @@ def mount_options(path: str | bytes) -> list[str]:
 
 
 def is_network_file_system(path: str | bytes) -> bool:
-    """Whether other machines may use the files at a path. Any FUSE mount counts, since its type does not say."""
+    """Whether a path may be shared with other machines. All FUSE mounts count, because any of them may be remote."""
     return file_system_type(path).partition(".")[0] in _NETWORK
 
 
@@ -123,9 +123,10 @@ def descriptors() -> int:
 
 
 def make_stack(least: int, wanted: int) -> int:
-    """Raises the stack limit of this process and its future children if it is below ``least``; returns the limit.
+    """Raises the stack size limit to ``wanted`` bytes if it is below ``least``, and returns the resulting limit.
 
-    A stack grows as it is used, up to the limit at that moment. The function also raises the hard limit, if it may.
+    This affects future children and also this process, because a stack grows on demand up to the current limit. The
+    hard limit is raised too, if permitted. For an unlimited stack, returns ``wanted``.
     """
     import resource
 
@@ -142,7 +143,7 @@ def make_stack(least: int, wanted: int) -> int:
 
 
 def children(pid: int) -> list[int]:
-    """Returns the child processes of a process, as far as the system names them."""
+    """Returns the PIDs of a process's children, as far as /proc lists them."""
     try:
         threads = os.listdir(f"/proc/{pid}/task")
     except OSError:
@@ -156,6 +157,7 @@ def data_bytes() -> int:
 
 
 def _status_bytes(field: str) -> int:
+    """Returns a size field of /proc/self/status, such as ``VmSize``, in bytes, or 0 if it is missing."""
     for line in _read("/proc/self/status").splitlines():
         name, _, value = line.partition(":")
         if name == field:
@@ -169,29 +171,30 @@ def has_syscall_filter() -> bool:
 
 
 def process_state(pid: int) -> str:
-    """Returns the system's letter for the state of a process, such as R, S, T or Z; empty if there is none."""
+    """Returns a process's state letter, such as R, S, T or Z, or "" if the process does not exist."""
     _, _, rest = _read(f"/proc/{pid}/stat").rpartition(")")  # the process name before it may have any character
     return rest.split()[0] if rest.split() else ""
 
 
 def processes_with(entry: str) -> list[int]:
-    """Returns the living processes of this user whose environment has an entry, whoever their parents are now.
+    """Returns the PIDs of this user's live processes whose environment contains ``entry``, even if reparented.
 
-    Cost: some 20 microseconds for each process of the machine, because it reads a file of each.
+    Costs about 20 microseconds per process on the machine, because it reads one file for each.
     """
-    wanted = os.fsencode(entry)
-    return [int(name) for name in os.listdir("/proc") if name.isdecimal() and wanted in _environment_of(name)]
+    encoded = os.fsencode(entry)
+    return [int(name) for name in os.listdir("/proc") if name.isdecimal() and encoded in _environment_of(name)]
 
 
 def _environment_of(pid: str) -> list[bytes]:
-    """Returns the entries in the environment of a process; none if it has ended or belongs to another user.
+    """Returns a process's ``NAME=VALUE`` environment entries, or [] if it has exited or belongs to another user.
 
-    Linux shows an empty environment during execve(2), so that is read again. proc(5) numbers the fields of ``stat``.
+    Linux shows an empty environment during execve(2), so the read is then retried. The field numbers of ``stat`` are
+    those of proc(5).
     """
     try:
         for _ in range(_EXEC_READS_MAX):
             with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
-                # One call, because a second one would find nothing if the process started a program in between.
+                # Read in one call: a second read would return nothing if the process called exec in between.
                 environment = file.read(_ENVIRONMENT_BYTES)
                 if len(environment) == _ENVIRONMENT_BYTES:
                     environment += file.readall()
@@ -204,31 +207,31 @@ def _environment_of(pid: str) -> list[bytes]:
             if not has_memory or (is_loaded and fields.get(50) == fields.get(51)):  # env_start and env_end
                 break
             time.sleep(_EXEC_PAUSE_S)
-    except OSError:  # it has ended, or may not be read
+    except OSError:  # the process has exited, or access is denied
         pass
     return []
 
 
 class KernelClock(NamedTuple):
-    """What the kernel says of the machine's clock."""
+    """The kernel's estimate of the accuracy of the system clock."""
 
-    error_ns: int  # by how much it is wrong at most, either way
+    error_ns: int  # the maximum error in either direction
     is_synchronised: bool  # whether a time server sets it; if none does, the error may be larger
 
 
 def kernel_clock() -> KernelClock:
-    """Returns the kernel's own estimate for the machine's clock (adjtimex(2): maxerror, STA_UNSYNC).
+    """Returns the kernel's estimate of the system clock's error (adjtimex(2): maxerror, STA_UNSYNC).
 
-    It is as good as the program that sets the clock: chrony and ntpd tell the kernel what they know, and
-    systemd-timesyncd says 0 each time. Between two settings, the kernel adds half a millisecond a second.
+    The estimate is only as good as the time daemon: chrony and ntpd report their error bounds to the kernel, but
+    systemd-timesyncd always reports 0. Between updates, the kernel adds 0.5 ms per second.
 
     Raises:
-        OSError: the system does not tell.
+        OSError: adjtimex failed.
     """
     import ctypes
     import struct
 
-    state = ctypes.create_string_buffer(512)  # a struct timex of zeros, which has some 200 bytes: it changes nothing
+    state = ctypes.create_string_buffer(512)  # a zeroed struct timex (about 200 bytes) makes the call read-only
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.adjtimex(state) < 0:
         error = ctypes.get_errno()
@@ -238,38 +241,40 @@ def kernel_clock() -> KernelClock:
 
 
 def open_files() -> dict[int, str]:
-    """Returns the open descriptors of this process, and what each leads to."""
-    found = {}
+    """Returns the open file descriptors of this process, each mapped to its target."""
+    targets = {}
     for name in os.listdir("/proc/self/fd"):
         try:
-            found[int(name)] = os.readlink(f"/proc/self/fd/{name}")
+            targets[int(name)] = os.readlink(f"/proc/self/fd/{name}")
         except OSError:  # the listing's own descriptor, which is closed by now
             continue
-    return found
+    return targets
 
 
 def _mount_of(path: str | bytes) -> tuple[str, str]:
     """Returns the type and the options of the mount that a path is on."""
-    inside = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/"
-    found = ("", "")
+    real_path = os.fsdecode(os.path.realpath(path)).rstrip("/") + "/"
+    best_match = ("", "")
     longest = -1
     for line in _read(MOUNTS).splitlines():
         _, mount, kind, options = [*line.split(" "), "", "", ""][:4]
         for escaped in " \t\n\\":
             mount = mount.replace(f"\\{ord(escaped):03o}", escaped)
-        if len(mount) >= longest and inside.startswith(mount.rstrip("/") + "/"):  # a later mount hides an earlier one
-            found = (kind, options)
+        # A later mount hides an earlier one.
+        if len(mount) >= longest and real_path.startswith(mount.rstrip("/") + "/"):
+            best_match = (kind, options)
             longest = len(mount)
-    return found
+    return best_match
 
 
 def _memory_stat(group: str) -> dict[str, int]:
+    """Returns the counters in a control group's ``memory.stat`` by name."""
     pairs = [line.partition(" ") for line in _read(f"{group}/memory.stat").splitlines()]
     return {name: int(value) for name, _, value in pairs if value.isdecimal()}
 
 
 def _groups(controller: str) -> Iterator[str]:
-    """Yields the folders of the control groups that limit this process, beginning with its own."""
+    """Yields the directories of this process's control group for ``controller``, and then of its ancestors."""
     for line in _read(OWN_GROUPS).splitlines():
         _, controllers, path = [*line.split(":", 2), "", ""][:3]
         root = f"{CGROUP_ROOT}/{controllers}" if controllers else CGROUP_ROOT
@@ -287,7 +292,7 @@ def _groups(controller: str) -> Iterator[str]:
 def _read(path: str) -> str:
     """Returns the text of a small system file; empty if it cannot be read."""
     try:
-        with open(path, "rb", buffering=0) as file:  # a text file takes longer to open than this takes to read
+        with open(path, "rb", buffering=0) as file:  # opening in text mode takes longer than this whole read
             return os.fsdecode(file.read()).strip()
     except OSError:
         return ""
