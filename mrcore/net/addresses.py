@@ -1,6 +1,6 @@
-"""Addresses of processes on other machines: ``HOST[:PORT]``, several with commas between them.
+"""Parses and resolves network addresses: comma-separated lists of ``HOST[:PORT]``.
 
-A host is a name, an IPv4 address, or an IPv6 address, which stands in brackets if a port follows: ``[::1]:7461``.
+A host is a name, an IPv4 address, or an IPv6 address, which needs brackets if a port follows: ``[::1]:7461``.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ DATA_PORT = 7462
 """The port where a worker serves its outputs. A second worker on the same machine takes the next free one."""
 
 WAITING = 1024
-"""Connections that the system holds until they are accepted. One more would have to try again after a second."""
+"""The listen backlog. A client that finds it full has to retry after a second."""
 
 _HOST = r"[A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+(?:%[\w.-]+)?\]"
 _ADDRESS = re.compile(rf"({_HOST})(?::([0-9]{{1,5}}))?")
 
 
 class Address(NamedTuple):
-    """A host as the user named it, and a port; 0: any that is free."""
+    """An unresolved host and a port. Port 0 means any free port."""
 
     host: str
     port: int
@@ -34,7 +34,7 @@ class Address(NamedTuple):
 
 
 class Endpoint(NamedTuple):
-    """What an address means to the system: a family of addresses, and a place in it."""
+    """A resolved address: an address family, and the socket address (``place``)."""
 
     family: int
     place: tuple[str, int] | tuple[str, int, int, int]
@@ -49,34 +49,34 @@ class Endpoint(NamedTuple):
 
 
 def parse_addresses(text: str, port: int) -> tuple[Address, ...]:
-    """Returns the addresses in a list with commas.
+    """Parses a comma-separated list of addresses.
 
     Args:
-        port: of those that name none.
+        port: the default port.
 
     Raises:
-        UsageError: one of them is no address.
+        UsageError: an entry is not a valid address.
     """
     return tuple([_parse(word.strip(), port) for word in text.split(",")])
 
 
 def is_loopback_host(host: str) -> bool:
-    """Whether a host means the asker's own machine, wherever it is looked up. Other names are not resolved."""
+    """Returns whether a host is ``localhost``, or a loopback or unspecified address. Does not resolve names."""
     try:
-        number = ipaddress.ip_address(host.partition("%")[0])
+        ip = ipaddress.ip_address(host.partition("%")[0])
     except ValueError:
         return host.lower().rstrip(".") == "localhost"
-    number = getattr(number, "ipv4_mapped", None) or number
-    return number.is_loopback or number.is_unspecified
+    ip = getattr(ip, "ipv4_mapped", None) or ip
+    return ip.is_loopback or ip.is_unspecified
 
 
 def _parse(word: str, port: int) -> Address:
     if _is_bare_ipv6(word):
         return Address(word, port)
-    found = _ADDRESS.fullmatch(word)
-    if found is None or int(found[2] or 0) >= 1 << 16:
+    match = _ADDRESS.fullmatch(word)
+    if match is None or int(match[2] or 0) >= 1 << 16:
         raise UsageError(f"not an address: {word!r}: write HOST, HOST:{port} or [::1]:{port}, separated by commas")
-    return Address(found[1].strip("[]"), int(found[2] or port))
+    return Address(match[1].strip("[]"), int(match[2] or port))
 
 
 def _is_bare_ipv6(word: str) -> bool:
@@ -87,24 +87,24 @@ def _is_bare_ipv6(word: str) -> bool:
 
 
 def resolve(address: Address) -> tuple[Endpoint, ...]:
-    """Returns where an address leads, the best first. This asks the network for names, which may take seconds.
+    """Returns the endpoints of an address in order of preference. The DNS lookup may block for seconds.
 
     Raises:
-        UsageError: the name leads nowhere.
+        UsageError: the host name does not resolve.
     """
     try:
-        found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+        results = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:  # the latter if a part of the name is too long
-        why = getattr(error, "strerror", None) or error
-        raise UsageError(f"no such host: {address.host}: {why}: check the name") from error
-    return tuple(dict.fromkeys([Endpoint(family, place) for family, _, _, _, place in found]))  # type: ignore[arg-type]
+        cause = getattr(error, "strerror", None) or error
+        raise UsageError(f"no such host: {address.host}: {cause}: check the name") from error
+    return tuple(dict.fromkeys([Endpoint(family, sockaddr) for family, _, _, _, sockaddr in results]))  # type: ignore[arg-type]
 
 
 def listen_at(endpoint: Endpoint) -> socket.socket:
-    """Returns a socket that listens.
+    """Returns a listening socket bound to the endpoint.
 
     Raises:
-        OSError: another program has the port, or the system refuses.
+        OSError: the port is in use, or the system refuses.
     """
     listening = socket.socket(endpoint.family, socket.SOCK_STREAM)
     try:

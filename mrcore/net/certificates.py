@@ -1,12 +1,12 @@
-"""The certificate with which a listener speaks TLS. By default, mrcore makes it and nobody signs it.
+"""The TLS certificate of a listener. By default, mrcore generates a self-signed one.
 
-No authority is needed, because :mod:`mrcore.wire.handshake` proves that the certificate belongs to a holder of the
-token. So the only thing that counts is its hash, the *binding*. The certificate is kept with its key in the folder that
-the caller names: a coordinator's state, or a worker's directory. So the hash stays the same, and those who want to can
-pin it (:func:`mrcore.net.tls.parse_pin`).
+No certificate authority is needed, because :mod:`mrcore.wire.handshake` proves that the certificate belongs to a holder
+of the token. Only its hash matters, the *binding*. The certificate and its key are stored in a directory that the
+caller chooses: a coordinator's state, or a worker's directory. So the hash is stable, and clients can pin it
+(:func:`mrcore.net.tls.parse_pin`).
 
-It is made by the package ``cryptography``, if that is installed (the extra ``cluster``), else by the
-command ``openssl``. Whoever has a PKI gives files of his own with :func:`given_certificate`.
+It is generated with the package ``cryptography`` if that is installed (the extra ``cluster``), otherwise with the
+command ``openssl``. Users with a PKI can supply their own files through :func:`given_certificate`.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ from mrcore.net.tls import listener_context
 from mrcore.storage.filesystem.secret_files import read_public, read_secret, write_secret
 
 NAME = b"tls.pem"
-"""The name of the kept file. It has the key and then the certificate."""
+"""The file that stores the generated key, followed by its certificate."""
 
 _SUBJECT = "mrcore"
-_DAYS = 36_500  # nobody asks whether it is still valid
+_DAYS = 36_500  # the expiry is never checked
 _OPENSSL = (
     "openssl",
     "req",
@@ -55,7 +55,7 @@ class Certificate(NamedTuple):
 
     Attributes:
         binding: SHA-256 of the certificate in DER, which both sides of a connection put into their proofs.
-        context: what all connections of a listener share. It has the certificate and its key.
+        context: the SSL context with the certificate and key, shared by all connections of a listener.
     """
 
     binding: bytes
@@ -63,17 +63,17 @@ class Certificate(NamedTuple):
 
     @property
     def pin(self) -> str:
-        """The binding as users write it. It is no secret."""
+        """The certificate's hash in the form that users pin. It is not secret."""
         return f"sha256:{self.binding.hex()}"
 
 
 def own_certificate(folder: bytes) -> Certificate:
-    """Returns the certificate that is kept in a folder, and makes it first if there is none.
+    """Returns the certificate stored in a directory, generating it first if there is none.
 
     Raises:
-        InputError: the kept one cannot be read, or others may read its key.
-        OutputExistsError, DiskFullError: a new one cannot be kept.
-        MrcoreError: nothing is installed that makes one.
+        InputError: the stored file cannot be read, or other users can read its key.
+        OutputExistsError, DiskFullError: a new certificate cannot be stored.
+        MrcoreError: neither ``cryptography`` nor ``openssl`` is available.
     """
     path = os.path.join(folder, NAME)
     if not os.path.lexists(path):
@@ -82,44 +82,44 @@ def own_certificate(folder: bytes) -> Certificate:
 
 
 def given_certificate(path: bytes, key_path: bytes) -> Certificate:
-    """Returns the certificate in a PEM file, the first one of several. A renewed one counts from the next start on.
+    """Loads the first certificate in a PEM file, with its key. A renewal takes effect at the next start.
 
     Raises:
-        InputError: a file cannot be read, others may read the key, or the two do not belong together.
+        InputError: a file cannot be read, other users can read the key, or key and certificate do not match.
     """
     read_secret(key_path)
     text = read_public(path)
-    found = _CERTIFICATE.search(text.decode("latin-1"))
-    if found is None:
+    match = _CERTIFICATE.search(text.decode("latin-1"))
+    if match is None:
         raise InputError(f"no certificate: {shown(path)}: name a PEM file that starts with the server certificate")
     context = listener_context()
     try:
-        context.load_cert_chain(path, key_path, password=lambda: b"")  # it never asks
+        context.load_cert_chain(path, key_path, password=lambda: b"")  # never prompt for a password
     except (OSError, ValueError) as error:
-        places = " and ".join(dict.fromkeys(map(shown, (path, key_path))))
-        raise InputError(f"cannot use certificate and key: {places}: name a matching pair of PEM files") from error
-    if read_public(path) != text:  # it was renewed just now, and the context may have another one than we read
+        paths = " and ".join(dict.fromkeys(map(shown, (path, key_path))))
+        raise InputError(f"cannot use certificate and key: {paths}: name a matching pair of PEM files") from error
+    if read_public(path) != text:  # renewed in the meantime, so the context may not match our hash
         return given_certificate(path, key_path)
-    return Certificate(hashlib.sha256(ssl.PEM_cert_to_DER_cert(found[0])).digest(), context)
+    return Certificate(hashlib.sha256(ssl.PEM_cert_to_DER_cert(match[0])).digest(), context)
 
 
 def _made() -> bytes:
     """Returns a new key and its certificate as PEM.
 
     Raises:
-        MrcoreError: neither the package nor the command is there, or the command fails.
+        MrcoreError: ``cryptography`` is not installed, and ``openssl`` is missing or fails.
     """
     try:
         return _made_by_cryptography()
     except ImportError:
         pass
     try:
-        done = subprocess.run(_OPENSSL, input=_OPENSSL_CONFIG, capture_output=True, check=True, timeout=60)
+        result = subprocess.run(_OPENSSL, input=_OPENSSL_CONFIG, capture_output=True, check=True, timeout=60)
     except (OSError, subprocess.SubprocessError) as error:
         raise MrcoreError(
             f"cannot create a TLS certificate: run {install_advice('cluster')}, or install openssl"
         ) from error
-    return done.stdout
+    return result.stdout
 
 
 def _made_by_cryptography() -> bytes:
@@ -132,11 +132,11 @@ def _made_by_cryptography() -> bytes:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, _SUBJECT)])
     now = datetime.datetime.now(datetime.UTC)
-    made = x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key())
-    made = made.serial_number(x509.random_serial_number())
-    made = made.not_valid_before(now).not_valid_after(now + datetime.timedelta(days=_DAYS))
+    builder = x509.CertificateBuilder().subject_name(name).issuer_name(name).public_key(key.public_key())
+    builder = builder.serial_number(x509.random_serial_number())
+    builder = builder.not_valid_before(now).not_valid_after(now + datetime.timedelta(days=_DAYS))
     encoding = serialization.Encoding.PEM
     plain = serialization.NoEncryption()
     key_text: bytes = key.private_bytes(encoding, serialization.PrivateFormat.PKCS8, plain)
-    text: bytes = made.sign(key, hashes.SHA256()).public_bytes(encoding)
+    text: bytes = builder.sign(key, hashes.SHA256()).public_bytes(encoding)
     return key_text + text

@@ -1,14 +1,13 @@
-"""Connects to a process on another machine: tries its addresses in turn, and proves who we are.
+"""Connects to a remote process: tries its addresses in turn, and authenticates both sides.
 
-For the verb ``worker`` and for drivers, on the thread of a poll(2) loop:
+Workers and drivers use it on the thread of a poll(2) loop:
 
-1. Find where the addresses lead with :func:`mrcore.net.addresses.resolve`. That may take seconds, so do
-   it on another thread while the loop has something else to do, and anew for each try: a coordinator may have moved.
-2. Make a :class:`Dialler`. Call ``tick`` in each round of the loop, and after ``timeout_s`` at the latest.
-3. Exactly one of two calls follows, from the loop or from ``tick``. ``connected`` gets the connection, as
-   ``admit`` of :class:`mrcore.net.listener.Listener` does. ``failed`` gets the error when no address is
-   left.
-4. When to try again is the caller's to decide. A rejection (``is_rejection``) stays until a token or a pin changes.
+1. Resolve the addresses with :func:`mrcore.net.addresses.resolve`. That may take seconds, so use another thread if the
+   loop has other work. Resolve again for each try, since a coordinator may have moved.
+2. Create a :class:`Dialler`. Call ``tick`` in each iteration of the loop, and after ``timeout_s`` at the latest.
+3. Exactly one of two callbacks follows, from the loop or from ``tick``. ``connected`` gets the connection, like
+   ``admit`` of :class:`mrcore.net.listener.Listener`. ``failed`` gets the error when no address is left.
+4. The caller decides when to retry. A rejection (``is_rejection``) persists until a token or a pin changes.
 """
 
 from __future__ import annotations
@@ -37,11 +36,11 @@ if TYPE_CHECKING:
     from mrcore.wire.greetings import Role
 
 CONNECT_NS = 5_000_000_000
-"""How long one address may take to accept: enough for the kernel to ask three times."""
+"""The connect timeout per address: long enough for the kernel to send three SYNs."""
 
 
 def dialler_greeting(role: Role, identity: str, tokens: TokenSource) -> Callable[[bytes, int], Handshake]:
-    """Returns what begins a worker's or driver's side of a handshake.
+    """Returns a factory for the worker's or driver's side of a handshake.
 
     Raises:
         UsageError: there is no token for the role.
@@ -53,22 +52,22 @@ def dialler_greeting(role: Role, identity: str, tokens: TokenSource) -> Callable
 
 
 class Dialler:
-    """One try to reach somebody.
+    """One attempt to connect to a peer and authenticate, trying each of its endpoints in turn.
 
     Args:
-        endpoints: where he may be, the likeliest first.
-        begin: returns our side of the handshake for the binding of a connection and a deadline.
-        watch: of the loop: a descriptor, poll(2) events, and what handles them.
-        connected: takes the connection when both sides know each other.
-        failed: takes the error if none of the endpoints leads to him.
-        pin: the certificate that he must have, from :func:`mrcore.net.tls.parse_pin`; None: any, because
-            the proofs decide.
-        is_plain: he listens without TLS.
-        lease_s: how long his machine may be silent before the kernel ends the connection.
-        in_small_packets: have both sides send packets that go through every network.
+        endpoints: the peer's endpoints, in order of preference.
+        begin: creates our side of the handshake, given the connection's TLS binding and a deadline.
+        watch: registers a descriptor, poll(2) events and a handler with the event loop.
+        connected: called with the connection once both sides are authenticated.
+        failed: called with the error if all endpoints fail.
+        pin: the required certificate hash, from :func:`mrcore.net.tls.parse_pin`. None accepts any certificate, since
+            the handshake authenticates the peer.
+        is_plain: whether the peer listens without TLS.
+        lease_s: how long the peer's machine may be silent before the kernel closes the connection.
+        in_small_packets: whether to limit the TCP segments of both sides to a size that every network carries.
 
     Raises:
-        MrcoreError: the system has no descriptor for a connection.
+        MrcoreError: no file descriptor is available for a socket.
     """
 
     def __init__(
@@ -95,7 +94,7 @@ class Dialler:
         self._failed = failed
         self._in_small_packets = in_small_packets
         self._link: socket.socket | None = None  # while TCP connects
-        self._greeting: Greeting | None = None  # after that
+        self._greeting: Greeting | None = None  # during TLS and the handshake
         self._deadline_ns = 0
         self._silence = ""
         self._errors: list[MrcoreError] = []
@@ -103,12 +102,12 @@ class Dialler:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until :meth:`tick` has something to do; None: this try is over."""
+        """Seconds until :meth:`tick` is due, or None if this attempt is over."""
         is_over = self._link is None and self._greeting is None
         return None if is_over else max(0.0, (self._deadline_ns - time.monotonic_ns()) / 1e9)
 
     def tick(self, now_ns: int) -> None:
-        """Gives an address up that has had its time."""
+        """Abandons the current endpoint if it has timed out."""
         if now_ns < self._deadline_ns:
             return
         if self._greeting is not None:
@@ -131,6 +130,7 @@ class Dialler:
     # ---- TCP ------------------------------------------------------------------------------------
 
     def _dial_next(self) -> None:
+        """Starts a non-blocking connect to the first remaining endpoint."""
         endpoint = self._left[0]
         try:
             link = socket.socket(endpoint.family, socket.SOCK_STREAM)
@@ -142,18 +142,18 @@ class Dialler:
             link.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
         self._deadline_ns = time.monotonic_ns() + CONNECT_NS
         self._silence = "no answer"
-        number = link.connect_ex(endpoint.place)
-        if number in (0, errno.EINPROGRESS):
+        error_code = link.connect_ex(endpoint.place)
+        if error_code in (0, errno.EINPROGRESS):
             self._watch(link.fileno(), select.POLLOUT, lambda mask: self._look_at(link))
-        else:  # `tick` gives it up: nobody is called before our maker has us
+        else:  # let `tick` fail it, so that no callback runs before the constructor returns
             self._deadline_ns = 0
-            self._silence = os.strerror(number).lower()
+            self._silence = os.strerror(error_code).lower()
 
     def _look_at(self, link: socket.socket) -> None:
-        """Notices that TCP has connected, or has not."""
-        number = link.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
-        if number:
-            self._give_up_link(os.strerror(number).lower())
+        """Starts the handshake if the TCP connect succeeded, or moves on to the next endpoint."""
+        error_code = link.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if error_code:
+            self._give_up_link(os.strerror(error_code).lower())
             return
         now_ns = time.monotonic_ns()
         self._link = None
@@ -165,12 +165,12 @@ class Dialler:
         self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(greeting, mask))
         self._guarded(lambda: greeting.start(now_ns))
 
-    def _give_up_link(self, why: str) -> None:
+    def _give_up_link(self, cause: str) -> None:
         assert self._link is not None
         self._watch(self._link.fileno(), 0)
         self._link.close()
         self._link = None
-        self._go_on(MrcoreError(f"cannot connect: {self._left[0]}: {why}: check the address, and whether it listens"))
+        self._go_on(MrcoreError(f"cannot connect: {self._left[0]}: {cause}: check the address, and whether it listens"))
 
     # ---- proofs ---------------------------------------------------------------------------------
 
@@ -178,23 +178,23 @@ class Dialler:
         self._guarded(lambda: greeting.handle(mask, time.monotonic_ns()))
 
     def _guarded(self, call: Callable[[], Known | None]) -> None:
-        """Makes a call for the greeting. Hands the connection over if both sides are known, and ends it on an error."""
+        """Runs a handshake step. Hands over the connection once authenticated; on an error, tries the next endpoint."""
         assert self._greeting is not None
         try:
-            known = call()
+            authenticated = call()
         except MrcoreError as error:
             self._greeting.connection.abort()
             self._greeting = None
             error.args = (f"{self._left[0]}: {error}",)
             self._go_on(error)
             return
-        if known is not None:
+        if authenticated is not None:
             self._greeting = None
             self._left.clear()
-            self._connected(known)
+            self._connected(authenticated)
 
     def _go_on(self, error: MrcoreError) -> None:
-        """Goes on with the next endpoint."""
+        """Records the current endpoint's error and dials the next one, or reports failure if none is left."""
         self._errors.append(error)
         del self._left[0]
         if not self._left:
@@ -202,9 +202,9 @@ class Dialler:
             return
         try:
             self._dial_next()
-        except MrcoreError as wrong:
-            self._go_on(wrong)
+        except MrcoreError as dial_error:
+            self._go_on(dial_error)
 
     def _telling_error(self) -> MrcoreError:
-        """Returns the error that says most: of somebody who answered, if there was one."""
-        return max(self._errors, key=lambda one: (is_rejection(one), type(one) is not MrcoreError))
+        """Returns the error to report: a rejection if any, then a handshake error, then a connect error."""
+        return max(self._errors, key=lambda error: (is_rejection(error), type(error) is not MrcoreError))

@@ -1,9 +1,9 @@
-"""The one thread of a program that minds worker processes: it reads their messages and notices when they end.
+"""The single thread that manages a program's worker processes: it reads their messages and detects their exits.
 
-Each job lives on this thread from its first step to its end, and so does the pool of idle processes. So a coordinator
-answers its workers while the thread that wants the job is busy, and two threads can run two jobs side by side. This
-thread starts all worker processes, because the kernel ends a worker with the thread that started it, and this one ends
-with the program.
+Every job is coordinated on this thread from start to end, and so is the pool of idle processes. A coordinator can
+therefore respond to its workers while the calling thread is busy, and two threads can run two jobs concurrently. This
+thread starts all worker processes, because the kernel kills a worker when the thread that started it exits, and this
+thread lasts as long as the program.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ _POLL_S = 0.25
 
 
 class LoopClient(Protocol):
-    """A client of the thread: a job, or the pool."""
+    """An object that the event loop drives, such as a job or the worker pool."""
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until the client must work, even if nothing happens; None: it need not."""
+        """Seconds until :meth:`work` must be called even without events, or None for no deadline."""
         ...
 
     def work(self, now_ns: int) -> None:
@@ -45,15 +45,15 @@ class LoopClient(Protocol):
         ...
 
     def leave(self, error: BaseException | None) -> None:
-        """Called when the thread ends; ``error`` is the defect that ended it, if there was one."""
+        """Called when the loop stops. ``error`` is the exception that stopped it, if any."""
         ...
 
 
 class EventLoop:
-    """The thread, with its clients and the descriptors that it waits for.
+    """A poll(2) event loop on its own thread.
 
     Attributes:
-        on_round: hears after each round how many nanoseconds the thread was busy in it.
+        on_round: called after each iteration with the nanoseconds for which the thread was busy.
     """
 
     on_round: Callable[[int], None] | None = None
@@ -61,7 +61,8 @@ class EventLoop:
     def __init__(self) -> None:
         self.pid = os.getpid()
         self._wake = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
-        close_wake = weakref.finalize(self, os.close, self._wake)  # before that, somebody may still call `soon`
+        # Close only on garbage collection: until then, any thread may call `soon`.
+        close_wake = weakref.finalize(self, os.close, self._wake)
         close_wake.atexit = False
         self._calls: collections.deque[Callable[[], None]] = collections.deque()
         self._poll = select.poll()
@@ -72,14 +73,14 @@ class EventLoop:
         self._thread = threading.Thread(target=self._run, name="mrcore-cluster", daemon=True)
         try:
             self._thread.start()
-        except RuntimeError as error:  # Python's error if the system has no room for a thread
+        except RuntimeError as error:  # the system cannot create another thread
             close_wake()
             raise MrcoreError("cannot start a thread: raise the limit of processes (ulimit -u)") from error
 
     # ---- for any thread ------------------------------------------------------------------
 
     def soon(self, call: Callable[[], None]) -> None:
-        """Has the thread run ``call`` as soon as it can."""
+        """Schedules ``call`` on the loop thread, without waiting for it."""
         self._calls.append(call)
         os.eventfd_write(self._wake, 1)
 
@@ -92,7 +93,7 @@ class EventLoop:
         def run() -> None:
             try:
                 results.append(work())
-            except BaseException as error:  # it belongs to the caller, not to the other clients of the thread
+            except BaseException as error:  # re-raised in the caller, so that the loop keeps running
                 errors.append(error)
             finally:
                 done.set()
@@ -107,7 +108,7 @@ class EventLoop:
 
     @contextlib.contextmanager
     def holding(self) -> Iterator[None]:
-        """Keeps the thread waiting during the body, so that it never meets an object that is not complete."""
+        """Pauses the loop thread during a ``with`` block, so that it never sees a partly constructed object."""
         done = threading.Event()
         self.soon(lambda: (done.wait(), None)[1])
         try:
@@ -137,7 +138,7 @@ class EventLoop:
         self._clients.pop(client, None)
 
     def watch(self, fd: int, mask: int, handler: Callable[[int], None] | None = None) -> None:
-        """Passes the poll(2) events in ``mask`` to a handler, by default to the earlier one. With 0 it stops that."""
+        """Calls ``handler`` for the poll(2) events in ``mask``. None keeps the current handler; mask 0 unregisters."""
         if not mask:
             self._handlers.pop(fd, None)
             with contextlib.suppress(KeyError):  # it was not registered
@@ -151,13 +152,14 @@ class EventLoop:
         signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)  # these signals are for the main thread
         try:
             self._serve()
-        except Exception as error:  # a defect of ours: clients must know, or jobs would wait for ever
-            is_heard = bool(self._clients)
+        except Exception as error:  # a bug: notify the clients, or their jobs would wait forever
+            has_clients = bool(self._clients)
             self._stop(error)
-            if not is_heard:
+            if not has_clients:
                 raise
 
     def _serve(self) -> None:
+        """Runs the loop. Each iteration handles ready descriptors, then scheduled calls, then the clients."""
         while not self.is_closing:
             events = self._poll.poll(self._patience_ms())
             began_ns = 0 if self.on_round is None else time.monotonic_ns()
@@ -167,7 +169,7 @@ class EventLoop:
                     handler(mask)
                 else:  # without a handler it would wake us again at once
                     self.watch(fd, 0)
-            for _ in range(len(self._calls)):  # those that come meanwhile wait, so that clients have their turn
+            for _ in range(len(self._calls)):  # newer calls wait for the next iteration, so clients are not starved
                 self._calls.popleft()()
             now_ns = time.monotonic_ns()
             for client in list(self._clients):
@@ -176,9 +178,9 @@ class EventLoop:
                 self.on_round(time.monotonic_ns() - began_ns)
 
     def _patience_ms(self) -> int | None:
-        wanted = [client.timeout_s for client in self._clients]
-        least = min((seconds for seconds in wanted if seconds is not None), default=None)
-        return None if least is None else max(0, int(least * 1000)) + 1
+        timeouts = [client.timeout_s for client in self._clients]
+        shortest = min((seconds for seconds in timeouts if seconds is not None), default=None)
+        return None if shortest is None else max(0, int(shortest * 1000)) + 1
 
     def _drain(self) -> None:
         os.eventfd_read(self._wake)

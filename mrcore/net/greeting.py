@@ -1,6 +1,6 @@
-"""A connection to another machine, until both sides have proved who they are: first TLS, then the handshake.
+"""Sets up a connection until both sides are authenticated: first TLS, then the token handshake.
 
-:mod:`mrcore.net.listener` and :mod:`mrcore.net.dialler` each own some of these.
+Both :mod:`mrcore.net.listener` and :mod:`mrcore.net.dialler` use it.
 """
 
 from __future__ import annotations
@@ -21,13 +21,16 @@ if TYPE_CHECKING:
     from mrcore.wire.handshake import Peer, Step
 
 BYTES_MAX = 1 << 14
-"""Most bytes that somebody may send before we know him. TLS takes the most, above all a long chain of certificates."""
+"""The most bytes that an unauthenticated peer may send.
+
+TLS needs most of them, especially for long certificate chains.
+"""
 
 _PIECE_BYTES = 1 << 12
 
 
 class Exchange(Protocol):
-    """What proves who the other side is: :class:`mrcore.wire.handshake.Handshake`, or what a data port has for it."""
+    """An authentication state machine: :class:`mrcore.wire.handshake.Handshake`, or the data port's equivalent."""
 
     def handle_start(self, now_ns: int) -> Step: ...
     def handle_bytes(self, data: bytes, now_ns: int) -> Step: ...
@@ -36,11 +39,11 @@ class Exchange(Protocol):
 
 
 class PeerConnection(Protocol):
-    """A connection whose other side is known: :class:`mrcore.net.tcp.TcpConnection`, or what is like it.
+    """The interface of an authenticated connection, such as :class:`mrcore.net.tcp.TcpConnection`.
 
     Attributes:
-        fd: a descriptor that wakes a loop when there is something to receive.
-        end: how it has ended; None: it has not.
+        fd: a descriptor that becomes readable when there is data to receive.
+        end: how the connection ended, or None while it is open.
     """
 
     fd: int
@@ -59,10 +62,10 @@ class PeerConnection(Protocol):
 
 
 class Known(NamedTuple):
-    """A connection whose other side has proved who it is.
+    """A connection with the verified identity of its peer.
 
     Attributes:
-        rest: bytes that came behind the proof; they are the first of the messages.
+        rest: bytes received after the handshake, which are the start of the message stream.
     """
 
     connection: PeerConnection
@@ -71,13 +74,13 @@ class Known(NamedTuple):
 
 
 class Greeting:
-    """The beginning of one connection.
+    """Drives TLS and the handshake on a new connection.
 
     Args:
-        connection: new.
-        who: the address of the other side, for messages.
-        begin: returns our side of the handshake for the binding of the connection and a deadline.
-        deadline_ns: when both sides must know each other.
+        connection: a newly established connection.
+        who: the peer's address, for messages.
+        begin: creates our side of the handshake, given the connection's TLS binding and a deadline.
+        deadline_ns: when authentication must be complete.
     """
 
     def __init__(
@@ -91,18 +94,18 @@ class Greeting:
 
     @property
     def host(self) -> str:
-        """The machine of the other side."""
+        """The peer's host, without the port."""
         return self.who.rpartition(":")[0]
 
     def start(self, now_ns: int) -> Known | None:
-        """Begins. A connection without TLS can say something at once. Errors are those of :meth:`handle`."""
+        """Starts the handshake at once if there is no TLS. Returns and raises like :meth:`handle`."""
         return self._take(b"", now_ns)
 
     def handle(self, mask: int, now_ns: int) -> Known | None:
-        """Handles events of poll(2). Returns the connection when the other side is known; it is then the caller's.
+        """Handles poll(2) events. Returns the connection once the peer is authenticated; the caller then owns it.
 
         Raises:
-            AuthenticationError, ProtocolError: the other side is not who it should be. The caller ends the connection.
+            AuthenticationError, ProtocolError: authentication failed. The caller must close the connection.
         """
         if mask & select.POLLOUT:
             self.connection.go_on()
@@ -116,13 +119,14 @@ class Greeting:
         return self._take(data or b"", now_ns)
 
     def check_patience(self, now_ns: int) -> None:
-        """Raises AuthenticationError if the other side has had its time."""
+        """Raises AuthenticationError if the handshake has timed out."""
         if now_ns >= self.deadline_ns:
             error = self._any_exchange().handle_time(now_ns).error
             assert error is not None
             raise error
 
     def _take(self, data: bytes, now_ns: int) -> Known | None:
+        """Feeds received bytes to the handshake, starting it as soon as TLS is established."""
         if self._exchange is None:
             binding = self.connection.binding
             if binding is None:
@@ -132,6 +136,7 @@ class Greeting:
         return self._say(self._exchange.handle_bytes(data, now_ns)) if data else None
 
     def _say(self, step: Step) -> Known | None:
+        """Sends a handshake step's bytes, then raises its error or returns the connection if authenticated."""
         if step.send:
             try:
                 self.connection.send(step.send)
@@ -142,6 +147,7 @@ class Greeting:
         return None if step.peer is None else Known(self.connection, step.peer, step.rest)
 
     def _why_ended(self) -> AuthenticationError | ProtocolError:
+        """Returns the error for a connection that ended during the handshake."""
         end = self.connection.end
         error = self.connection.error
         if end in (End.RESET, End.SILENT):
@@ -151,5 +157,5 @@ class Greeting:
         return error
 
     def _any_exchange(self) -> Exchange:
-        """Returns our side of the handshake for its words, even if it has not begun."""
+        """Returns our side of the handshake for its error messages, or a temporary one if it has not started."""
         return self._exchange or self._begin(UNBOUND, self.deadline_ns)

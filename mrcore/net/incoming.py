@@ -26,11 +26,11 @@ class IncomingConnection:
     Args:
         message_bytes_max: size limit of messages.
         on_message: handles a message. An AuthenticationError or a ProtocolError ends the connection.
-        on_end: gets that error, or None at the end of the stream. It must close or abort ``connection``.
+        on_end: called with that error, or with None at the end of the stream. It must close or abort ``connection``.
 
     Attributes:
         peer: the role and the identity that the handshake has proved.
-        name: for the owner: what the peer calls itself in its first messages; empty until then.
+        name: set by the owner to the name that the peer gives in its first messages; empty until then.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class IncomingConnection:
 
     def send(self, payload: bytes) -> None:
         """Queues a message, or drops it if the connection is broken."""
-        with contextlib.suppress(OSError):  # its end is noticed where it is read
+        with contextlib.suppress(OSError):  # the next read detects the broken connection
             self.connection.send(self._frames.encode(payload))
 
     def _on_ready(self, mask: int) -> None:

@@ -1,21 +1,21 @@
-"""Accepts connections from other machines, and hands over those whose other side has proved who it is.
+"""Accepts remote connections, and hands over those whose peer has authenticated.
 
-Unauthenticated peers cost little: there are ``unauthenticated_max`` of them at most, each has
-:data:`mrcore.wire.handshake.TIMEOUT_NS` and few bytes, and none has a thread. When one more comes, the oldest goes, of
-those from the host that has the most. A worker proves itself within a few round trips, so a scanner that holds
-connections open, however many, does not keep it out.
+Unauthenticated peers are cheap: there are at most ``unauthenticated_max``, each is limited to
+:data:`mrcore.wire.handshake.TIMEOUT_NS` and a small number of bytes, and none has a thread. At the limit, the oldest
+connection of the host with the most connections is evicted. A worker authenticates within a few round trips, so a
+scanner cannot lock it out by holding connections open.
 
-For the verbs ``coordinator`` and ``worker``:
+Coordinators and workers use it as follows:
 
-1. Make a :class:`Listener` on the thread of the poll(2) loop, with ``watch`` of
+1. Create a :class:`Listener` on the thread of the poll(2) loop, with ``watch`` of
    :class:`mrcore.net.event_loop.EventLoop`. Print its ``notes``. A worker registers the ``addresses``.
-2. Call ``tick`` in each round of the loop, and after ``timeout_s`` at the latest.
-3. ``admit`` gets each connection whose other side is known. Watch its descriptor with a handler of your own at once,
-   and handle ``known.rest`` before anything else that comes. What it may do depends on ``known.peer.role``.
-4. ``note`` gets lines for the log, about one a second at most, however many unauthenticated peers there are.
+2. Call ``tick`` in each iteration of the loop, and after ``timeout_s`` at the latest.
+3. ``admit`` gets each authenticated connection. Register your own handler for its descriptor at once, and process its
+   ``rest`` before any further data. Its permissions depend on its ``peer.role``.
+4. ``note`` gets lines for the log, at most about one a second, however many unauthenticated peers there are.
 
-A coordinator's listener begins with :func:`coordinator_greeting`. The data port of a worker has proofs of its own, made
-with the keys of jobs: it gives a ``begin`` that returns an :class:`mrcore.net.greeting.Exchange`.
+A coordinator passes :func:`coordinator_greeting` as ``begin``. A worker's data port authenticates with job keys
+instead, so it passes its own factory for an :class:`mrcore.net.greeting.Exchange`.
 """
 
 from __future__ import annotations
@@ -46,17 +46,17 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
 
 UNAUTHENTICATED_MAX = 256
-_ACCEPTS_MAX = 16  # in one round of the loop, so that those who are known are heard, too
+_ACCEPTS_MAX = 16  # per loop iteration, so that authenticated peers are not starved
 _PORTS_TRIED = 64
 _REST_NS = 1_000_000_000
 NOTE_NS = 1_000_000_000
 _NO_ROOM = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _SPARE_FILES = 64
-"""Descriptors that connections leave to the rest of the process, which may end if it cannot write its journal."""
+"""Descriptors reserved for the rest of the process, which may exit if it cannot write its journal."""
 
 
 def coordinator_greeting(identity: str, tokens: TokenSource) -> Callable[[bytes, int], Handshake]:
-    """Returns what begins a coordinator's side of a handshake, with the tokens that are valid at that moment.
+    """Returns a factory for the coordinator's side of a handshake. Each handshake uses the tokens valid then.
 
     Args:
         identity: the name of the cluster.
@@ -71,26 +71,25 @@ def coordinator_greeting(identity: str, tokens: TokenSource) -> Callable[[bytes,
 
 
 class Listener:
-    """Sockets that listen, and the unauthenticated peers at them.
+    """Listening sockets, with the accepted connections that have not yet authenticated.
 
     Args:
-        addresses: where to listen; of a name with several addresses, at the first. 0.0.0.0 and [::] are all of this
-            machine's.
-        certificate: for TLS; None: there is none, and only this machine may connect.
-        begin: returns our side of the handshake for the binding of a connection and a deadline.
-        watch: of the loop: a descriptor, poll(2) events, and what handles them.
-        admit: takes a connection whose other side is known.
-        note: takes a line for the log.
-        lease_s: how long another machine may be silent before the kernel ends its connection.
+        addresses: where to listen. A name with several addresses uses the first. 0.0.0.0 and [::] mean all interfaces.
+        certificate: the TLS certificate, or None for no TLS, which is allowed only on loopback addresses.
+        begin: creates our side of the handshake, given the connection's TLS binding and a deadline.
+        watch: registers a descriptor, poll(2) events and a handler with the event loop.
+        admit: called with each authenticated connection.
+        note: writes a line to the log.
+        lease_s: how long another machine may be silent before the kernel closes its connection.
 
     Attributes:
         addresses: where it listens, with the ports that the system has chosen.
-        notes: what the log of the process should say at its start.
-        refused: how many unauthenticated peers were refused, so far.
+        notes: lines for the process to log at startup.
+        refused: the number of unauthenticated peers refused so far.
 
     Raises:
-        UsageError: an address leads nowhere, or other machines could connect without TLS.
-        MrcoreError: another program has an address, or the system refuses.
+        UsageError: an address does not resolve, or other machines could connect without TLS.
+        MrcoreError: an address is in use, or the system refuses.
     """
 
     def __init__(
@@ -126,20 +125,20 @@ class Listener:
         except BaseException:
             self.close()
             raise
-        places = zip(endpoints, self._sockets, strict=True)
-        self.addresses = tuple([str(Endpoint(one.family, link.getsockname())) for one, link in places])
+        bound = zip(endpoints, self._sockets, strict=True)
+        self.addresses = tuple([str(Endpoint(endpoint.family, link.getsockname())) for endpoint, link in bound])
         self.notes = self._starting_notes()
         self._listen()
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until :meth:`tick` has something to do; None: it has not."""
+        """Seconds until :meth:`tick` is due, or None if nothing is pending."""
         due = [pending.deadline_ns for pending in self._unauthenticated.values()][:1]
         due += [self._resting_until_ns] if self._resting_until_ns else []
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9) if due else None
 
     def tick(self, now_ns: int) -> None:
-        """Ends unauthenticated peers that have had their time, and listens again after a rest."""
+        """Closes connections whose handshake has timed out, and resumes accepting after a pause."""
         for pending in list(self._unauthenticated.values()):
             if now_ns < pending.deadline_ns:
                 break
@@ -148,7 +147,7 @@ class Listener:
             self._listen()
 
     def close(self) -> None:
-        """Stops to listen, and ends all unauthenticated peers. Connections that were handed over go on."""
+        """Stops listening and closes all unauthenticated connections. Authenticated connections stay open."""
         for link in self._sockets:
             self._watch(link.fileno(), 0)
             link.close()
@@ -157,10 +156,10 @@ class Listener:
             self._drop(pending)
 
     def _starting_notes(self) -> tuple[str, ...]:
-        places = ", ".join(self.addresses)
+        addresses = ", ".join(self.addresses)
         if self._certificate is not None:
-            return (f"listens at {places}, certificate {self._certificate.pin}",)
-        return (f"listens at {places} without TLS: traffic can be read on the network",)
+            return (f"listens at {addresses}, certificate {self._certificate.pin}",)
+        return (f"listens at {addresses} without TLS: traffic can be read on the network",)
 
     # ---- unauthenticated peers ------------------------------------------------------------------------------
 
@@ -170,45 +169,48 @@ class Listener:
             self._watch(link.fileno(), select.POLLIN, lambda mask, link=link: self._accept(link))
 
     def _rest(self) -> None:
-        """Listens no more for a second: the system has no room, and poll(2) would wake us at once."""
+        """Stops accepting for a second when descriptors or memory run out, since poll(2) would otherwise spin."""
         self._resting_until_ns = time.monotonic_ns() + _REST_NS
         for link in self._sockets:
             self._watch(link.fileno(), 0)
 
     def _accept(self, listening: socket.socket) -> None:
+        """Accepts waiting connections. If descriptors or memory run out, evicts an unauthenticated peer or pauses."""
         for _ in range(_ACCEPTS_MAX):
             try:
-                link, place = listening.accept()
-                files = descriptors()
-                if link.fileno() >= files - min(_SPARE_FILES, files // 4):  # the system gives the lowest free number
+                link, sockaddr = listening.accept()
+                fd_limit = descriptors()
+                # The system gives the lowest free number.
+                if link.fileno() >= fd_limit - min(_SPARE_FILES, fd_limit // 4):
                     link.close()
                     raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
             except BlockingIOError:
                 return
             except OSError as error:
                 if error.errno not in _NO_ROOM:
-                    continue  # the other side has gone again
+                    continue  # the peer has already disconnected
                 if not self._unauthenticated:
                     self._note(f"cannot accept a connection: {reason(error)}: raise the open file limit (ulimit -n)")
                     self._rest()
                     return
                 self._refuse_oldest()
                 continue
-            self._greet(link, str(Address(*place[:2])))
+            self._greet(link, str(Address(*sockaddr[:2])))
 
-    def _greet(self, link: socket.socket, who: str) -> None:
+    def _greet(self, link: socket.socket, peer_address: str) -> None:
+        """Starts TLS and the handshake on an accepted socket, first evicting another peer if at the limit."""
         if len(self._unauthenticated) >= self._unauthenticated_max:
             self._refuse_oldest()
         now_ns = time.monotonic_ns()
         try:
             set_options(link, self._lease_s)
-        except OSError:  # the other side has gone again
+        except OSError:  # the peer has already disconnected
             link.close()
             return
         certificate = self._certificate
         tls = None if certificate is None else TlsFilter(certificate.context, certificate.binding)
         connection = TcpConnection(link, self._watch, tls)
-        pending = Greeting(connection, who, self._begin, now_ns + TIMEOUT_NS)
+        pending = Greeting(connection, peer_address, self._begin, now_ns + TIMEOUT_NS)
         self._unauthenticated[connection.fd] = pending
         self._watch(connection.fd, select.POLLIN, lambda mask: self._stir(pending, mask))
         self._guarded(pending, now_ns, lambda: pending.start(now_ns))
@@ -218,37 +220,40 @@ class Listener:
         self._guarded(pending, now_ns, lambda: pending.handle(mask, now_ns))
 
     def _guarded(self, pending: Greeting, now_ns: int, call: Callable[[], Known | None]) -> None:
-        """Makes a call for a peer. Hands it over once it is authenticated, and closes it after an error."""
+        """Runs a handshake step. Hands over the connection once it is authenticated, and closes it after an error."""
         try:
-            known = call()
-        # also of our own: the file of tokens was spoilt, or an unauthenticated peer has found a defect
+            authenticated = call()
+        # Includes our own errors: a corrupt token file, or a bug that an unauthenticated peer has triggered.
         except Exception as error:
             self._refuse(pending, str(error) if isinstance(error, MrcoreError) else repr(error), now_ns)
             return
-        if known is not None:
-            del self._unauthenticated[known.connection.fd]
-            self._admit(known)
+        if authenticated is not None:
+            del self._unauthenticated[authenticated.connection.fd]
+            self._admit(authenticated)
 
     def _refuse_oldest(self) -> None:
         """Closes the oldest unauthenticated peer of the host with the most, so that a scanner only evicts itself."""
         hosts = collections.Counter([pending.host for pending in self._unauthenticated.values()])
-        most = max(hosts.values())
-        pending = next(one for one in self._unauthenticated.values() if hosts[one.host] == most)
+        count_max = max(hosts.values())
+        pending = next(greeting for greeting in self._unauthenticated.values() if hosts[greeting.host] == count_max)
         self._refuse(pending, "too many unauthenticated connections at once", time.monotonic_ns())
 
-    def _refuse(self, pending: Greeting, why: str, now_ns: int) -> None:
-        who = pending.who
+    def _refuse(self, pending: Greeting, cause: str, now_ns: int) -> None:
+        """Closes an unauthenticated connection, and logs the cause at most once per ``NOTE_NS``."""
+        peer_address = pending.who
         self._drop(pending)
         self.refused += 1
         if now_ns - self._noted_ns >= NOTE_NS:
-            more = self.refused - self._refused_noted - 1
-            self._note(f"refused {who}: {why}" + (f" ({more} more were refused before)" if more else ""))
+            unlogged = self.refused - self._refused_noted - 1
+            self._note(
+                f"refused {peer_address}: {cause}" + (f" ({unlogged} more were refused before)" if unlogged else "")
+            )
             self._noted_ns = now_ns
             self._refused_noted = self.refused
 
     def _drop(self, pending: Greeting) -> None:
         del self._unauthenticated[pending.connection.fd]
-        pending.connection.close()  # what was said last still arrives
+        pending.connection.close()  # close first, so that our last message is still delivered
         pending.connection.abort()
 
 
@@ -265,22 +270,22 @@ def _checked(address: Address, certificate: Certificate | None) -> Endpoint:
 
 
 def open_endpoint(endpoint: Endpoint, *, or_next: bool | None = None) -> socket.socket:
-    """Listens at an endpoint.
+    """Returns a non-blocking socket that listens at an endpoint.
 
     Args:
-        or_next: if its port is in use, take the next free one; None: only for the usual data port.
+        or_next: whether to use the next free port if this one is taken. None does so only for the default data port.
     """
-    host, port, *more = endpoint.place
+    host, port, *ipv6_fields = endpoint.place
     or_next = port == DATA_PORT if or_next is None else or_next
-    for number in range(port, min(port + (_PORTS_TRIED if or_next else 1), 1 << 16)):
+    for candidate_port in range(port, min(port + (_PORTS_TRIED if or_next else 1), 1 << 16)):
         try:
-            listening = listen_at(Endpoint(endpoint.family, (host, number, *more)))  # type: ignore[arg-type]
+            listening = listen_at(Endpoint(endpoint.family, (host, candidate_port, *ipv6_fields)))  # type: ignore[arg-type]
         except OSError as error:
-            last = error
+            last_error = error
             if error.errno != errno.EADDRINUSE:
                 break
         else:
             listening.setblocking(False)
             return listening
-    what = "the address is in use" if last.errno == errno.EADDRINUSE else reason(last)
-    raise MrcoreError(f"cannot listen: {endpoint}: {what}: name another address") from last
+    cause = "the address is in use" if last_error.errno == errno.EADDRINUSE else reason(last_error)
+    raise MrcoreError(f"cannot listen: {endpoint}: {cause}: name another address") from last_error

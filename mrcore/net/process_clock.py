@@ -1,8 +1,7 @@
-"""The clock of a process: hybrid stamps of the machine's time, for all its connections, log lines and records.
+"""The process-wide hybrid logical clock, which timestamps all messages, log lines and records.
 
-A coordinator and a worker keep a file with a number that no stamp has reached
-(:mod:`mrcore.storage.journals.clock_file`). So their stamps go on after a restart, also when the machine's clock was
-set back by an hour meanwhile.
+Coordinators and workers store an upper bound on their timestamps in a file (:mod:`mrcore.storage.journals.clock_file`).
+So their timestamps keep increasing after a restart, even if the machine's clock was set back in the meantime.
 """
 
 from __future__ import annotations
@@ -21,25 +20,28 @@ if TYPE_CHECKING:
     from mrcore.storage.journals.clock_file import ClockFile
 
 LEAD_MS = 10_000
-"""How far ahead the number in a file is when it is written. A thread writes the next one after half of that, so that no
-message waits for a disk that needs less than 5 seconds."""
+"""How far ahead the stored bound is when it is written.
+
+A background thread writes the next bound after half this time, so no message waits unless the disk takes 5 seconds or
+more.
+"""
 
 AHEAD_S = 60.0
-"""A user is told of stamps that are so far ahead of the clock when a process begins: they catch up by themselves."""
+"""Warn at startup if timestamps are this far ahead of the machine's clock. The gap closes by itself over time."""
 
 _NEVER = 1 << 64
 
 
 class ProcessClock:
-    """See :class:`mrcore.cluster.HybridClock`. Any thread may call this object.
+    """A thread-safe :class:`mrcore.cluster.HybridClock` that can stay monotonic across restarts.
 
     Args:
         time_ns: returns the time of the machine, in nanoseconds since 1970.
-        last: the stamp behind which this clock goes on.
+        last: all new timestamps are greater than this one.
 
     Attributes:
-        wrong_ms: by how many milliseconds this machine's clock is ahead of the coordinator's, if stamps cannot bear so
-            much; below zero: behind. Whoever talks with the coordinator sets it.
+        wrong_ms: how far this machine's clock is ahead of the coordinator's (negative: behind), if that is more than
+            timestamps can tolerate. The connection to the coordinator sets it.
     """
 
     def __init__(self, time_ns: Callable[[], int] = time.time_ns, last: int = 0) -> None:
@@ -47,19 +49,19 @@ class ProcessClock:
         self._time_ns = time_ns
         self._clock = HybridClock(last)
         self._lock = threading.Lock()
-        self._files: dict[ClockFile, Callable[[str], None]] = {}  # and who hears that one cannot be written
+        self._files: dict[ClockFile, Callable[[str], None]] = {}  # each with its callback for write errors
         self._writing = threading.Lock()
-        self._bound = 0  # in the files: no stamp is given that has reached it
-        self._near = _NEVER  # from this stamp on, a larger bound is wanted
+        self._bound = 0  # stored in the files; all issued timestamps are below it
+        self._near = _NEVER  # the timestamp at which to start raising the bound
         self._has_failed = False  # whether a file could not be written last time
 
     @property
     def last(self) -> int:
-        """The largest stamp that it has given or taken over."""
+        """The largest timestamp issued or received so far."""
         return self._clock.last
 
     def stamp(self) -> int:
-        """Returns the stamp of an event that happens now: larger than all that this process has given or taken over."""
+        """Returns a new timestamp, greater than all that this process has issued or received."""
         with self._lock:
             stamp = self._clock.stamp(self._time_ns() // 1_000_000)
         if stamp >= self._near:
@@ -67,10 +69,10 @@ class ProcessClock:
         return stamp
 
     def receive(self, stamp: int) -> int:
-        """Takes over a stamp that came with a message, unless it is too far ahead.
+        """Advances the clock to a received timestamp, unless that is too far ahead.
 
         Returns:
-            By how many milliseconds it is ahead of this machine's time; below zero: behind it.
+            The milliseconds by which the timestamp is ahead of this machine's time; negative if it is behind.
         """
         now_ms = self._time_ns() // 1_000_000
         with self._lock:
@@ -80,11 +82,11 @@ class ProcessClock:
     # ---- over restarts ------------------------------------------------------------------------------
 
     def keep(self, file: ClockFile, note: Callable[[str], None]) -> None:
-        """Gives no stamp from now on that an earlier process with this file can have given.
+        """Persists the clock in ``file``, and advances it past all timestamps of earlier processes that used the file.
 
         Args:
             file: belongs to this process until :meth:`release`.
-            note: takes a line for the log if the file can no longer be written. Stamps go on then.
+            note: logs a line if the file can no longer be written. The clock keeps running then.
 
         Raises:
             MrcoreError: the file cannot be read or written.
@@ -98,7 +100,7 @@ class ProcessClock:
             bound = self._next_bound(last, now_ms)
             file.write(bound, last, now_ms)
             self._files[file] = note
-            self._set_bound(bound if len(self._files) == 1 else self._bound)  # the other files have the old one
+            self._set_bound(bound if len(self._files) == 1 else self._bound)  # the other files have the old bound
         if (ahead_s := ((last >> COUNTER_BITS) - now_ms) / 1000) > AHEAD_S:
             note(
                 f"its timestamps are {ahead_s:,.0f} s ahead of this machine's clock, which was set back: if the clock "
@@ -106,21 +108,22 @@ class ProcessClock:
             )
 
     def release(self, file: ClockFile) -> None:
-        """Writes down where the next process with this file can go on."""
+        """Stops using a file, and stores the exact timestamp from which the next process can continue."""
         with self._writing:
             del self._files[file]
             if not self._files:
                 self._near = _NEVER
-            with contextlib.suppress(MrcoreError):  # the bound that is there holds, too
+            with contextlib.suppress(MrcoreError):  # the bound already stored is also valid
                 file.write(self._clock.last + 1, self._clock.last, self._time_ns() // 1_000_000)
 
     def _want_bound(self, stamp: int) -> None:
-        while self._files and stamp >= self._bound:  # the clock was set forward, or the disk stands still
+        """Raises the stored bound: synchronously if ``stamp`` has reached it, otherwise in the background."""
+        while self._files and stamp >= self._bound:  # the clock was set forward, or the disk has stalled
             self._raise_bound(self._bound)
         if stamp < self._near:
             return
         self._near = self._bound
-        with contextlib.suppress(RuntimeError):  # Python ends, and starts no threads any more
+        with contextlib.suppress(RuntimeError):  # the interpreter is shutting down
             threading.Thread(target=self._raise_bound, args=(self._bound,), name="mrcore-clock", daemon=True).start()
 
     def _raise_bound(self, old: int) -> None:
@@ -140,8 +143,9 @@ class ProcessClock:
                     errors.append((note, error))
             self._has_failed = bool(errors)
             self._set_bound(bound)
-        for note, why in errors if not had_failed else ():  # outside of the lock: a line of a log has a stamp, too
-            note(f"timestamps may repeat if this process is killed and the clock is set back: {why}")
+        # Log outside the lock, because a log line needs a timestamp too.
+        for note, write_error in errors if not had_failed else ():
+            note(f"timestamps may repeat if this process is killed and the clock is set back: {write_error}")
 
     def _next_bound(self, last: int, now_ms: int) -> int:
         return max(self._bound, max(last, now_ms << COUNTER_BITS) + (LEAD_MS << COUNTER_BITS))

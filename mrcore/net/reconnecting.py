@@ -106,12 +106,12 @@ class ReconnectingConnection(abc.ABC):
             self.connection = None
             self._on_disconnected(reason, pause_s)
 
-    def _adopt(self, known: Known) -> None:
-        self.connection = known.connection
+    def _adopt(self, authenticated: Known) -> None:
+        self.connection = authenticated.connection
         self._frames = self._new_frames()
-        self._loop.watch(known.connection.fd, select.POLLIN, self._on_ready)
-        self._on_connected(known)
-        self._feed(known.rest)
+        self._loop.watch(authenticated.connection.fd, select.POLLIN, self._on_ready)
+        self._on_connected(authenticated)
+        self._feed(authenticated.rest)
 
     def _on_ready(self, mask: int) -> None:
         connection = self.connection

@@ -1,8 +1,8 @@
-"""Connects a worker or a driver to its coordinator, and connects it again after each break.
+"""Connects a worker or driver to its coordinator, and reconnects after each failure.
 
-The first pause is a fifth of a second, and each is twice as long as the last one, up to 1.5 seconds. Names are looked
-up again each time, on a thread of their own, because that may take seconds. When a connection has broken, the next ones
-use small packets: a tunnel that swallows large ones without a word breaks each connection (RFC 2923, section 2.1).
+The backoff starts at 0.2 seconds and doubles up to 1.5 seconds. Names are resolved again each time, on a separate
+thread, because that may take seconds. After a connection has broken, later ones use small packets, because a tunnel
+that silently drops large packets would break every connection (RFC 2923, section 2.1).
 """
 
 from __future__ import annotations
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
     from mrcore.wire.greetings import Role
 
-_DICE = random.Random()  # not the generator of the program, whose numbers may be those of a seed
-# work goes on within 2 seconds after the coordinator is back
+_DICE = random.Random()  # separate from the global generator, which the program may have seeded
+# Chosen so that work resumes within 2 seconds after the coordinator is back.
 FIRST_PAUSE_S = 0.2
 LAST_PAUSE_S = 1.5
 TURN_S = 0.02
@@ -35,41 +35,41 @@ NEVER = float("inf")
 
 
 class Dialling(Protocol):
-    """Makes the connections of a link, one after the other: a :class:`Redialler`, or what has one already."""
+    """A source of successive connections to a peer: a :class:`Redialler`, or a holder of an existing connection."""
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until :meth:`tick` has something to do; None: nothing is."""
+        """Seconds until :meth:`tick` is due, or None if nothing is pending."""
         ...
 
     def again(self, least_s: float = 0.0) -> None:
-        """Hears that the last connection has ended, or that there was none. The next may come after ``least_s``."""
+        """Schedules a new attempt, about ``least_s`` or more from now, after a connection has ended or failed."""
         ...
 
     def turn_to(self, where: str) -> None:
-        """Hears at which address the coordinator is that leads."""
+        """Redirects the next attempt to the address of the leading coordinator."""
         ...
 
     def tick(self, now_ns: int) -> None:
-        """Does what is due."""
+        """Starts a connection attempt or times one out, if that is due."""
         ...
 
     def close(self) -> None:
-        """Makes no more connections."""
+        """Stops connecting."""
         ...
 
 
 class Redialler:
-    """See the module. All calls are made on the thread of the loop, but the constructor's.
+    """Connects to a coordinator with exponential backoff. All calls but the constructor run on the loop thread.
 
     Args:
-        loop: has the thread.
-        addresses: of the coordinator. They are tried in their order.
-        me: the role and the name with which this process greets.
-        tokens: has one for this role.
-        connected: takes each new connection. The caller says :meth:`again` when it has ended.
-        failed: hears why there is none. The caller says :meth:`again` if trying again can be of use.
-        pin: the certificate that the coordinator must have; None: any, because the proofs decide.
+        loop: the event loop.
+        addresses: the coordinator's addresses, which are tried in order.
+        me: the role and the name with which this process authenticates.
+        tokens: provides the token for this role.
+        connected: called with each new connection. The caller calls :meth:`again` when it has ended.
+        failed: called with the error of a failed attempt. The caller calls :meth:`again` if a retry can succeed.
+        pin: the required certificate hash. None accepts any certificate, since the handshake authenticates the peer.
     """
 
     def __init__(
@@ -98,26 +98,27 @@ class Redialler:
         self._turned = 0.0
 
     def turn_to(self, where: str) -> None:
-        """Has another address dialled first, and soon: there is the coordinator that leads.
+        """Moves the leader's address to the front, and schedules a connection attempt soon.
 
-        When that connection has ended, the address comes last, because it may have died.
+        When that connection ends, the address moves to the back, because the leader may have died.
         """
         address = parse_addresses(where, COORDINATOR_PORT)[0]
         now = time.monotonic()
-        self._turns = self._turns + 1 if now - self._turned < LAST_PAUSE_S else 0  # two may take each other for it
+        # Back off on repeated redirects: two coordinators may each believe that the other leads.
+        self._turns = self._turns + 1 if now - self._turned < LAST_PAUSE_S else 0
         self._turned = now
-        self._addresses = [address, *(one for one in self._addresses if one != address)]
+        self._addresses = [address, *(other_address for other_address in self._addresses if other_address != address)]
         self._next = now + min(LAST_PAUSE_S, TURN_S * 2**self._turns)
 
     def again(self, least_s: float = 0.0) -> None:
-        """Has the coordinator dialled after a pause, of ``least_s`` or more."""
+        """Schedules the next attempt after the backoff or ``least_s``, whichever is longer, with 25 % jitter."""
         if self._has_connected:
             self._addresses = [*self._addresses[1:], self._addresses[0]]
         self._next = time.monotonic() + max(least_s, self._pause_s) * _DICE.uniform(0.75, 1.25)
         self._pause_s = min(LAST_PAUSE_S, 2 * self._pause_s)
 
     def close(self) -> None:
-        """Dials no more."""
+        """Stops connecting, and abandons any attempt in progress."""
         self._is_closed = True
         self._next = NEVER
         if self._dialler is not None:
@@ -125,37 +126,38 @@ class Redialler:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until there is something to do; None: nothing is."""
+        """Seconds until :meth:`tick` is due, or None if nothing is pending."""
         if self._dialler is not None:
             return self._dialler.timeout_s
         return None if self._next == NEVER else max(0.0, self._next - time.monotonic())
 
     def tick(self, now_ns: int) -> None:
-        """Does what is due."""
+        """Starts a connection attempt or times one out, if that is due."""
         if self._dialler is not None:
             self._dialler.tick(now_ns)
         elif time.monotonic() >= self._next:
             self._next = NEVER
             try:
                 threading.Thread(target=self._look_up, name="mrcore-names", daemon=True).start()
-            except RuntimeError:  # the system has no room for a thread
+            except RuntimeError:  # the system cannot create another thread
                 self._next = time.monotonic() + LAST_PAUSE_S
 
     def _look_up(self) -> None:
-        found: list[Endpoint] = []
-        wrong: list[MrcoreError] = []
+        """Resolves all addresses on a background thread, then continues with dialling on the loop thread."""
+        endpoints: list[Endpoint] = []
+        errors: list[MrcoreError] = []
         for address in self._addresses:
             try:
-                found += resolve(address)
+                endpoints += resolve(address)
             except MrcoreError as error:
-                wrong.append(error)
-        self._loop.soon(lambda: self._dial(found, wrong))
+                errors.append(error)
+        self._loop.soon(lambda: self._dial(endpoints, errors))
 
-    def _dial(self, endpoints: list[Endpoint], wrong: list[MrcoreError]) -> None:
+    def _dial(self, endpoints: list[Endpoint], resolve_errors: list[MrcoreError]) -> None:
         if self._is_closed:
             return
         if not endpoints:
-            self._fail(wrong[0])
+            self._fail(resolve_errors[0])
             return
         try:
             begin = dialler_greeting(*self._me, self._tokens)
@@ -168,14 +170,14 @@ class Redialler:
                 pin=self._pin,
                 in_small_packets=self._has_connected,
             )
-        except MrcoreError as error:  # somebody has spoilt the file of tokens, or there are too many open files
+        except MrcoreError as error:  # the token file is corrupt, or there are too many open files
             self._fail(error)
 
-    def _connected(self, known: Known) -> None:
+    def _connected(self, authenticated: Known) -> None:
         self._dialler = None
         self._pause_s = FIRST_PAUSE_S
         self._has_connected = True
-        self._tell_connected(known)
+        self._tell_connected(authenticated)
 
     def _fail(self, error: MrcoreError) -> None:
         self._dialler = None

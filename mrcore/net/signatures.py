@@ -1,4 +1,4 @@
-"""Signatures that anybody can check who knows the public key: Ed25519 (RFC 8032), by the package ``cryptography``."""
+"""Ed25519 public-key signatures (RFC 8032), using the package ``cryptography``."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ from typing import Any
 from mrcore.base.extras import install_advice
 from mrcore.errors import UsageError
 
-KEY_BYTES = 32  # of a secret key, and of a public one
+KEY_BYTES = 32  # both secret and public keys
 SIGNATURE_BYTES = 64
 REMEMBERED_MAX = 1 << 14
-"""Signatures that are known to hold: the same one comes from several sides."""
+"""The size of the cache of verified signatures. The same signature arrives from several peers."""
 
 
 def _ed25519() -> Any:
@@ -25,13 +25,13 @@ def _ed25519() -> Any:
 
 
 class SigningKey:
-    """A secret key. It shows nothing of itself.
+    """An Ed25519 secret key. Its ``repr`` shows only the public key.
 
     Args:
-        seed: 32 bytes that nobody else knows; None: new ones.
+        seed: 32 secret bytes, or None to generate a new key.
 
     Attributes:
-        public: what others need to check signatures.
+        public: the public key.
 
     Raises:
         UsageError: the package ``cryptography`` is not installed.
@@ -59,13 +59,13 @@ def _public_key(public: bytes) -> Any:
 
 
 class SignatureVerifier:
-    """Checks signatures, and remembers those that hold. It belongs to one thread."""
+    """Verifies signatures, and caches the valid ones. Not thread-safe."""
 
     def __init__(self) -> None:
         self._held: dict[tuple[bytes, bytes, bytes], None] = {}
 
     def holds(self, public: bytes, data: bytes, signature: bytes) -> bool:
-        """Returns whether the owner of a public key has signed this. No input makes it raise."""
+        """Returns whether ``signature`` is valid for ``data`` and the public key. Malformed input returns False."""
         if len(public) != KEY_BYTES or len(signature) != SIGNATURE_BYTES:
             return False
         key = public, signature, hashlib.sha256(data).digest()
@@ -75,7 +75,7 @@ class SignatureVerifier:
             _public_key(public).verify(signature, data)
         except UsageError:
             raise
-        except Exception:  # the package's own error; or the bytes are no key
+        except Exception:  # InvalidSignature, or a malformed key
             return False
         self._held[key] = None
         if len(self._held) > REMEMBERED_MAX:
