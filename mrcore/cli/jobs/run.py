@@ -348,7 +348,7 @@ def make_job(
     if getattr(arguments, "is_distrusted", False) and not is_job:
         raise UsageError(f"{name} is not a job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
     name = getattr(definition, "__name__", name)
-    with UserCode(lambda: f"while {name} of {shown(path)} was made"):
+    with UserCode(lambda: f"while {name} of {shown(path)} was called"):
         try:
             is_class = isinstance(definition, type)
             result = (
