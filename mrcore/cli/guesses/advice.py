@@ -30,7 +30,10 @@ if TYPE_CHECKING:
     from mrcore.cli.guesses.equivalents import Recipe
 
 _READ_ROWS_OR_TEXT = (*COMMANDS["text"], *COMMANDS["tables"], "stats", "dedup", "shuffle")
-_NO_DOCUMENTS = r"the records of CSV|no column of text|a text that is missing .*, line 1,|not an mrcore|a Parquet file,"
+_NO_DOCUMENTS = (
+    r"the records of CSV|no column of text|a text that is missing .*, line 1,|not an mrcore"
+    r"|the input is a Parquet file,"
+)
 """Matches the start of the errors that commands raise when they get a table but expect another kind of input."""
 
 
