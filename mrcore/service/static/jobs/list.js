@@ -28,7 +28,7 @@ export function JobList({ query, me }) {
   const filter = { state: query.state, owner: query.owner, verb: query.verb, search: query.search };
   const pages = usePages(queryOf(filter));
   const [version, setVersion] = useState(0);
-  const [hasQueued, setHasQueued] = useState(false); // no event says that a job waits for another reason now
+  const [hasQueued, setHasQueued] = useState(false); // no event reports a changed reason for waiting
   const path = `jobs${queryOf({ ...filter, limit: LIMIT, cursor: pages.cursor })}`;
   const answer = useAnswer(path, { version, keeps: true, everyMs: hasQueued ? 2000 : 0 });
   useEffect(() => setHasQueued(Boolean(answer.data?.jobs.some((job) => job.state === "queued"))), [answer.data]);
@@ -58,7 +58,7 @@ export function JobList({ query, me }) {
           or with <code>-j N</code>.<//>`}`}<//></div>`;
 }
 
-/** Returns the last event of each job. Only a new state can change which jobs a page has: then it calls `reread`. */
+/** Returns the last event of each job. Calls `reread` on a state change, which may change the page's jobs. */
 function useHeard(shown, reread) {
   const [heard] = useState(() => new Map());
   const [, redraw] = useState();
@@ -78,7 +78,7 @@ function Tally({ state, version }) {
   return total > 0 && html`<a href=${hrefOf("jobs", "", { state })}>${count(total)} ${state}</a>`;
 }
 
-/** A long path keeps its end, which tells it from others. */
+/** Shows a job's inputs. A long path is shortened to its last component, which distinguishes it. */
 function Inputs({ job: { inputs, input_bytes: bytes } }) {
   const short = (path) => (path.length > PATH_MAX ? path.replace(/^.+(?=\/[^/]+\/?$)/su, "…") : path);
   return html`<span class="clipped" title=${inputs.join("\n")}>${inputs.map(short).join(", ") || NONE}</span>

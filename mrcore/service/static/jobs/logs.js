@@ -1,4 +1,4 @@
-// The end of a log. While the job runs, the page asks by Range for only the bytes that are new.
+// Shows the end of a log. While the job runs, Range requests fetch only the new bytes.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, useNews } from "../shared/answers.js";
@@ -25,7 +25,7 @@ export function useHasLogs(job) {
   return mayBeSilent ? data && (data.driver_log_bytes || data.workers.some((one) => one.log_bytes)) : job?.started;
 }
 
-/** A log is `all`, `failed:true`, `worker:NAME` or `attempt:ID`. Only those of workers grow by mere appending. */
+/** Shows the selected log: `all`, `failed:true`, `worker:NAME` or `attempt:ID`. Only worker logs are append-only. */
 function Chosen({ job, workers, wanted }) {
   const talker = workers.find((one) => one.log_bytes)?.name ?? "driver";
   const [usual] = useState(isLive(job) ? `worker:${talker}` : "all");
@@ -56,7 +56,7 @@ function Text({ tail: { bytes, total } }) {
     <footer class="row soft">${isCut && `The last ${size(bytes.length)} of `}${size(total)}</footer>`;
 }
 
-/** Returns an answer, as useAnswer does, with the last `bytes` of a log and its `total` size. */
+/** Returns a result like useAnswer's, with the last `bytes` of a log and its `total` size. */
 function useTail(url, follows, state) {
   const [got, setGot] = useState({});
   const [round, setRound] = useState(0);
@@ -77,9 +77,9 @@ function useTail(url, follows, state) {
   return { ...(got.url === url ? got : {}), again };
 }
 
-/** Returns a tail with what has come since. If that is more than the page keeps, it jumps to the end. */
+/** Returns `tail` extended by the log's new bytes. If they exceed KEPT_BYTES, it skips to the end. */
 async function longer(url, tail) {
-  // It asks for the last known byte again, so that a log without news is no error.
+  // Request the last known byte again, so that an unchanged log does not cause a 416 error.
   const range = tail?.total ? `${tail.total - 1}-${tail.total + KEPT_BYTES}` : `-${KEPT_BYTES}`;
   const response = await request(url, { headers: { Range: `bytes=${range}` } })
     .catch((error) => (error.status === 416 ? null : Promise.reject(error)));

@@ -1,4 +1,4 @@
-// What can be taken away from a job: the files of its output, a look at their first lines, and its trace.
+// A job's downloads: its output files, a preview of their first lines, and its trace.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer, usePages } from "../shared/answers.js";

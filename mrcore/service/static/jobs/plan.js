@@ -5,7 +5,7 @@ import { Card } from "../shared/parts.js";
 import { stepsOf } from "./plan_words.js";
 
 const [WIDTH_MAX, GAP, LINE, LABEL, LETTER] = [530, 36, 18, 72, 7.3];
-const STAGES_MAX = 100; // that a record keeps
+const STAGES_MAX = 100; // a job's record keeps no more
 
 export function Plan({ job }) {
   const quoted = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -16,7 +16,7 @@ export function Plan({ job }) {
       <div class="padded"><pre class="wraps">${job.command.map(quoted).join(" ")}</pre></div><//>`}`;
 }
 
-/** Returns lines of so many letters, broken at spaces where there are some. */
+/** Wraps a text into lines of at most `letters` characters, at spaces where possible. */
 const broken = (text, letters) => text.match(new RegExp(`\\S.{0,${letters - 1}}(?=\\s|$)|\\S{${letters}}`, "gu")) ?? [];
 
 function boxOf(plan, number, width) {
@@ -47,7 +47,7 @@ function layOut(plan, boxWidth) {
   return { boxes, width, height: y - GAP + 2 };
 }
 
-/** An arrow that skips a row goes round it, at the right edge. */
+/** Returns the SVG path of an arrow between two boxes. One that skips a row runs along the right edge. */
 function arrow(from, to, width) {
   const [x1, y1, y2] = [from.x + from.width / 2, from.y + from.height, to.y];
   const x2 = to.x + (to.width * (to.reads.indexOf(from) + 1)) / (to.reads.length + 1);

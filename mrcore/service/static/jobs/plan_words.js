@@ -1,4 +1,4 @@
-// A stage of a plan in plain words. The service has the short texts of explain(); one that is not known here stays.
+// Rewrites the terse explain() text of a plan stage in plain words. Unrecognized text is left unchanged.
 
 const PIECES = [
   [/^text ▸ lines\(\)/, "read text, line by line"], [/^text ▸/, "read text ▸"], [/^stage (\d+)/, "read stage $1"],

@@ -1,4 +1,4 @@
-// Says that the service has read only a part of a job's record, so that nobody takes a part for the whole.
+// A badge that warns of partial figures while the service is still loading a job's record.
 
 import { html } from "../vendor/htm-preact.js";
 import { Badge } from "../shared/parts.js";

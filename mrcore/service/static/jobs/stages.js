@@ -10,10 +10,10 @@ import { Reading } from "./reading.js";
 import { following, pathOf, toneOf } from "./states.js";
 
 const SKEWED = 2; // times the median
-const OUTSIDE_LEAST_S = 0.1; // less time outside the stages is not worth a word
-const SLOTS_LEAST = 24; // so that a few tasks get bars, not slabs
+const OUTSIDE_LEAST_S = 0.1; // shorter times outside the stages are not reported
+const SLOTS_LEAST = 24; // keeps the bars narrow when there are few tasks
 
-/** What the tasks of phases beside map and reduce do. */
+/** Descriptions of the phases other than map and reduce. */
 const PHASES = {
   scan: "find where rows begin", build: "build the table of a join", join: "join pieces of files",
   merge: "merge files", copy: "copy parts into one file", compress: "compress files",
@@ -48,7 +48,7 @@ export function Stages({ job }) {
     `}<//><//>`;
 }
 
-/** Names the time before and after all tasks, if it is a fifth of the job's. */
+/** Shows the time before the first task and after the last, if either exceeds a fifth of the job's time. */
 function Outside({ job, stages }) {
   const after = job.state === "succeeded" ? job.seconds - Math.max(...stages.map((one) => one.end_s)) : 0;
   const told = [
@@ -59,7 +59,7 @@ function Outside({ job, stages }) {
     ${told.map(([seconds, what]) => `${what} took ${duration(seconds)}.`).join(" ")}</footer>`;
 }
 
-/** Records of mrcore 0.9.0 have no operators. */
+/** Shows a stage's operators, or its phase for records of mrcore 0.9.0, which have no operators. */
 function Name({ job, stage: { id, phase, operators, plan_stage: number } }) {
   const why = !(phase in PHASES) && whyPython(job.plan[number]);
   const place = number == null ? id : `${job.plan.length > 1 ? `stage ${number}, ` : ""}${PHASES[phase] ?? phase}`;

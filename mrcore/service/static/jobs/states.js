@@ -1,4 +1,4 @@
-// What the pages have to know about the states of a job.
+// Helpers for job states, shared by the job pages.
 
 export const STATES = ["queued", "running", "succeeded", "failed", "cancelled", "interrupted", "crashed", "detached"];
 
@@ -16,7 +16,7 @@ export function nameOf(id, phase = "task") {
 
 export const pathOf = (job, rest = "") => `jobs/${encodeURIComponent(job.id)}${rest && "/"}${rest}`;
 
-/** Returns a job as it was read, with what an event says of it if that is later. The two may overtake each other. */
+/** Returns a fetched job, updated from an event if that is newer. The two may arrive in either order. */
 export function latest(read, heard) {
   const rank = (job) => (isLive(job) ? STATES.indexOf(job.state) : 2);
   if (!heard) return read;
@@ -24,6 +24,6 @@ export function latest(read, heard) {
   return isLater ? { ...read, ...heard } : read;
 }
 
-/** Returns how useAnswer keeps the inside of a job fresh: again and again while it runs, and once at its end. */
+/** Returns useAnswer options that poll while the job runs, and fetch once more when it ends. */
 export const following = (job, everyMs = 1000) =>
   ({ everyMs: job.state === "running" ? everyMs : 0, version: job.state });

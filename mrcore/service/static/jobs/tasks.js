@@ -18,7 +18,7 @@ const named = (job, query, id, { phase, operators }) =>
   html`<span title=${id}>${link(job, query, nameOf(id, phase))}</span>
   <div class="soft small">${operators || id}</div>`;
 
-/** Only tasks that take longer than others of their stage, and of those with the same cause only the longest. */
+/** Lists tasks that are slow for their stage, showing only the slowest task for each cause. */
 export function SlowTasks({ job }) {
   const answer = useAnswer(pathOf(job, "tasks?sort=-seconds&limit=20"), following(job, 2000));
   const isNews = (one, at, all) => at === all.findIndex((other) => other.why_slow.at(-1) === one.why_slow.at(-1));

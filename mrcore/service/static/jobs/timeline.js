@@ -1,4 +1,5 @@
-// Which worker ran what, and when. The service sends only the window that is shown, so a million tasks draw as ten do.
+// The timeline of attempts per worker. The service sends only the visible window, so a million tasks draw as fast as
+// ten.
 
 import { html, useEffect, useLayoutEffect, useMemo, useRef, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -12,13 +13,13 @@ import { areaOf, draw, heightOf, toneOfBar } from "./timeline_canvas.js";
 
 const SPAN_LEAST_S = 0.001;
 const HELP = "Drag to move, Ctrl and the wheel to zoom. Keys: + and − zoom, arrows move, 0 shows all.";
-/** What each key does: by how much it stretches the window, and by what share of its width it moves it. */
+/** For each key: the zoom factor, and the shift as a fraction of the window's width. */
 const KEYS = {
   "+": [0.5, 0], "=": [0.5, 0], ArrowUp: [0.5, 0], "-": [2, 0], ArrowDown: [2, 0], ArrowLeft: [1, -0.2],
   ArrowRight: [1, 0.2], Home: [1, -Infinity], End: [1, Infinity], 0: [Infinity, 0],
 };
 
-/** Returns a window after a change, in which the point at the share `about` stays. The whole job is null. */
+/** Returns the window zoomed around the fraction `about` of its width, and shifted. Null means the whole job. */
 function changed(view, end, stretch, shift, about = 0.5) {
   const [from, to] = view ?? [0, end];
   const span = Math.max(SPAN_LEAST_S, (to - from) * stretch);
@@ -27,7 +28,7 @@ function changed(view, end, stretch, shift, about = 0.5) {
   return [first, first + span];
 }
 
-/** Returns a time line with its lanes by name. The service has them in the order in which workers came. */
+/** Returns a timeline with its lanes sorted by name. The service lists workers in order of arrival. */
 function inOrder(line) {
   const order = [...line.lanes.keys()].sort((one, other) => byName(line.lanes[one], line.lanes[other]));
   const pick = (all) => (all.length ? order.map((lane) => all[lane]) : all);
@@ -99,7 +100,7 @@ function Picture({ job, line, view, change }) {
     <${AsTable} line=${line} /></div>`;
 }
 
-/** Returns something new whenever the canvas has another size, or the page other colours. */
+/** Returns a value that changes whenever the canvas is resized or the colour scheme changes. */
 function useLooks(canvas) {
   const [looks, setLooks] = useState();
   useEffect(() => {

@@ -1,9 +1,9 @@
-// Draws an answer of /timeline for a window. The two need not match: while the user zooms, the old answer is stretched.
+// Draws a /timeline response for a time window. The two need not match: during a zoom, the old response is stretched.
 
 import { toneOf } from "./states.js";
 
 const [AXIS, RIGHT, ROWS_MAX, TICK_PIXELS] = [24, 4, 8, 90];
-const HANDOVER = 0.2; // of the time of an attempt
+const HANDOVER = 0.2; // the fraction of an attempt that the next one may overlap in the same row
 const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 43200, 86400];
 
 const laneHeight = (lanes) => (lanes <= 8 ? 28 : lanes <= 24 ? 18 : 13);
@@ -16,7 +16,7 @@ export function areaOf(canvas, line) {
   return { left, width: Math.max(1, canvas.clientWidth - left - RIGHT) };
 }
 
-/** Draws, and returns the boxes of the bars, by which the caller finds what the mouse points at. */
+/** Draws the timeline, and returns the bounding boxes of the bars for hit testing. */
 export function draw(canvas, line, [from, to]) {
   const [{ left, width }, height, style] = [areaOf(canvas, line), heightOf(line), getComputedStyle(canvas)];
   canvas.width = Math.round(canvas.clientWidth * devicePixelRatio);
@@ -63,7 +63,7 @@ function clock(seconds, decimals, isLong) {
   return `${Math.floor(seconds / 3600)}:${String(Math.floor(seconds / 60) % 60).padStart(2, "0")}:${rest}`;
 }
 
-/** The more attempts a cell has, the stronger its colour. So a pale stretch is one of slow tasks. */
+/** Draws the attempt counts as a heat map. More attempts give a stronger colour, so pale areas are slow tasks. */
 function drawCells({ pen, use, xOf, lane }, line) {
   const most = line.cells.reduce((found, cells) => Math.max(found, ...cells), 1);
   const snapped = (x) => Math.round(x * devicePixelRatio) / devicePixelRatio;
@@ -87,10 +87,9 @@ export function toneOfBar(bar) {
   return bar.speculative ? "twin" : toneOf(bar.phase);
 }
 
-/**
- * A worker may run several attempts at once. They get rows of their own in its lane. But it also gets its next task a
- * moment before the last one ends: those two share a row, and the first is drawn only up to the second.
- */
+/** Draws one bar per attempt, and returns their boxes. Concurrent attempts of a worker get separate rows in its lane. A
+ * worker also gets its next task just before the previous one ends: those two share a row, and the first bar is cut off
+ * where the second begins. */
 function drawBars({ pen, use, xOf, lane, left }, line) {
   const rows = line.lanes.map(() => []); // the last box of each
   const boxes = line.bars.map((bar) => {
@@ -115,7 +114,7 @@ function drawBars({ pen, use, xOf, lane, left }, line) {
       use(box.bar.state === "running" ? "ink" : "on-bar");
       pen.fillText(operators, from, box.y + box.height / 2 + 0.5);
     }
-    // A failure also stands out of its lane, for those who do not see red.
+    // A failure also gets a full-height tick, for colour-blind users.
     if (hasFailed(box.bar)) pen.fillRect(box.x + box.width - 3, AXIS + box.bar.lane * lane, 3, lane);
   }
   return boxes;

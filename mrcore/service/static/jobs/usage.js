@@ -1,4 +1,4 @@
-// The processors and the memory that a job has used. A job without samples, as on a cluster, has no such cards.
+// Charts of a job's CPU and memory use. They are omitted for a job without samples, such as one on a cluster.
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -7,7 +7,7 @@ import { Facts } from "../shared/parts.js";
 import { duration, size } from "../shared/words.js";
 import { following, pathOf } from "./states.js";
 
-const SAMPLES_LEAST = 3; // fewer make no curve
+const SAMPLES_LEAST = 3; // the minimum for a chart
 
 const cores = (number) => `${+number.toFixed(number < 0.1 ? 2 : 1)} cores`.replace(/^1 cores/, "1 core");
 

@@ -1,7 +1,7 @@
-// Keeps an answer of the service fresh, at a price that the service can bear.
+// Hooks that keep API responses up to date without overloading the service.
 //
-// Questions that repeat share SHARE of the service's time: each waits in proportion to how long its answers take.
-// A hidden tab repeats nothing.
+// All polling together uses about SHARE of the service's time: each request waits in proportion to how long its
+// responses take. A hidden tab does not poll.
 
 import { useEffect, useLayoutEffect, useRef, useState } from "../vendor/htm-preact.js";
 import { get, news } from "./api.js";
@@ -13,9 +13,9 @@ const READING_MS = 300;
 const GAP_MS = 150;
 
 const repeating = new Set();
-let quickestMs = Infinity; // of all answers; so much of each is the network's time, not the service's
+let quickestMs = Infinity; // the fastest response so far, an estimate of the network's latency
 
-/** Calls a function with each piece of news of one kind. */
+/** Calls `hear` with each event of one kind. */
 export function useNews(kind, hear) {
   const latest = useRef();
   latest.current = hear;
@@ -26,11 +26,10 @@ export function useNews(kind, hear) {
   }, [kind]);
 }
 
-/**
- * Returns `{data, error, isStale, again}` for a path of the API; for null, it asks nothing.
+/** Fetches an API path and returns `{data, error, isStale, again}`. A null path fetches nothing.
  *
- * It asks again every `everyMs` or slower, when `version` changes, and when events may have been missed.
- * With `keeps`, the answer to the path before stays until the new one is there, and `isStale` says so.
+ * It fetches again every `everyMs` or slower, when `version` changes, and when events may have been missed. With
+ * `keeps`, the previous path's data is kept until the new data arrives, and `isStale` is true meanwhile.
  */
 export function useAnswer(path, { everyMs = 0, version, keeps = false } = {}) {
   const [got, setGot] = useState({});
@@ -44,7 +43,7 @@ export function useAnswer(path, { everyMs = 0, version, keeps = false } = {}) {
   return { data: isStale && !keeps ? undefined : got.data, error: isStale ? undefined : got.error, isStale, again };
 }
 
-/** Has at most one question under way, so answers come in order, and a burst of wishes costs two questions. */
+/** Polls one path, one request at a time. So responses arrive in order, and a burst of refreshes costs two. */
 class Asker {
   constructor(show) {
     Object.assign(this, { show, path: null, everyMs: 0, isBusy: false, isWanted: false, notBefore: 0, timer: 0 });
@@ -71,12 +70,12 @@ class Asker {
     const [data, error] = await get(path).then((found) => [found], (wrong) => [undefined, wrong]);
     const tookMs = performance.now() - began;
     const mayPass = error && !(error.status >= 400 && error.status < 500 && error.status !== 429);
-    const stays = mayPass || error?.status === 401; // what was true a moment ago is better than nothing
+    const stays = mayPass || error?.status === 401; // stale data is better than none
     this.isBusy = false;
     if (!this.path) return;
     this.show((old) => ({ path, error, data: stays && old.path === path ? old.data : data }));
     if (data) quickestMs = Math.min(quickestMs, tookMs);
-    // One slow answer says little: the service may have had to load something first.
+    // Ignore a single slow response: the service may have had to load something first.
     const lastMs = data ? tookMs - quickestMs : 0;
     const costMs = Math.min(lastMs, this.lastMs ?? 0);
     this.lastMs = lastMs;
@@ -91,7 +90,7 @@ class Asker {
   }
 }
 
-/** Returns where a list that has cursors stands. It goes back to its first page when the filter changes. */
+/** Returns the paging state of a cursor-based list. It resets to the first page when the filter changes. */
 export function usePages(filter) {
   const [state, setState] = useState({ filter, cursors: [] });
   const cursors = state.filter === filter ? state.cursors : [];

@@ -1,9 +1,9 @@
-// How a page asks the service. Each address is relative to the page, so that any proxy may stand in front.
+// Requests to the service. All URLs are relative to the page, so that they work behind any proxy.
 
-/** Tells the page of `job`, `deleted` and `reset` (see live.js), and of `link`: how the service can be reached. */
+/** The event bus for `job`, `deleted` and `reset` (see live.js), and for `link`, the connection status. */
 export const news = new EventTarget();
 
-/** One of connecting, live, polling, away and ended. */
+/** The connection status: connecting, live, polling, away (unreachable) or ended (signed out). */
 export let link = "connecting";
 
 export function tell(kind, detail) {
@@ -14,7 +14,7 @@ export function setLink(state) {
   if (link !== state) tell("link", (link = state));
 }
 
-/** The service has said no. With the status 0, it has said nothing. */
+/** An error response from the service. Status 0 means that the service did not respond. */
 export class Refusal extends Error {
   constructor(status, code, detail) {
     super(detail);
@@ -45,7 +45,7 @@ export async function get(path, signal) {
   return (await request(address(path), { signal })).json();
 }
 
-/** Changes something. The body is a file, or else goes as JSON. With the same key, a second try does no harm. */
+/** Sends a write request with a file or JSON body. An idempotency `key` makes retries safe. */
 export async function send(method, path, { body, key } = {}) {
   const headers = key ? { "Idempotency-Key": key } : {};
   if (body) headers["Content-Type"] = body instanceof Blob ? "application/octet-stream" : "application/json";

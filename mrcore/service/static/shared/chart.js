@@ -1,12 +1,10 @@
-// One figure over time. The scale begins at zero.
+// A chart of one value over time. The scale begins at zero.
 
 import { html, useState } from "../vendor/htm-preact.js";
 import { Card } from "./parts.js";
 
-/**
- * Each point is `{x, value, label}`, with `x` from 0 to 1; with `from`, its value holds from there to `x`.
- * `show` makes a text of a value. `ends` label the axis. `summary` stands in the header while nothing is pointed at.
- */
+/** Each point is `{x, value, label}`, with `x` from 0 to 1; with `from`, its value holds from there to `x`. `show`
+ * formats a value. `ends` label the axis. `summary` is shown in the header unless the pointer is over the chart. */
 export function Chart({ title, points, show, tone, ends, least = 0, summary }) {
   const [pointed, setPointed] = useState(null);
   if (!points.length) return null;

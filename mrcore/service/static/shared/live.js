@@ -1,11 +1,11 @@
-// Hears what changes, by one EventSource for all tabs.
+// Receives job changes through one EventSource that all tabs share.
 //
-// A browser makes only six connections to an origin. So of the tabs that can be seen, the one that holds a lock
-// listens, and passes on what it hears. A hidden tab gives the lock up, and reads all again when it is shown.
+// A browser allows only six connections per origin. So among the visible tabs, only the holder of a lock listens, and
+// it broadcasts the events to the others. A hidden tab releases the lock, and reloads its data when it is shown again.
 
 import { address, get, link, setLink, tell } from "./api.js";
 
-const FIRST_EVENT_MS = 4000; // the service sends one at once, so a proxy that holds it back so long buffers
+const FIRST_EVENT_MS = 4000; // the first event is immediate, so this much delay means a buffering proxy
 const RETRY_MS = 1000;
 const NAME = `mrcore ${new URL(".", location.href)}`;
 
@@ -42,7 +42,7 @@ export function listen() {
   look();
 }
 
-/** Listens with one EventSource as long as that works. Returns whether the next one has to poll. */
+/** Forwards events until the EventSource fails or the tab is hidden. Returns whether the next one must poll. */
 async function hearUntilTrouble(pass, polls, signal) {
   const source = new EventSource(address(polls ? "stream?poll=1" : "stream"));
   let timer, stop;
@@ -52,7 +52,7 @@ async function hearUntilTrouble(pass, polls, signal) {
     signal.addEventListener("abort", (stop = () => resolve("hidden")));
     source.onopen = () => (wasOpen = true);
     source.onerror = () => {
-      // Each answer to a poll ends like this, and the browser asks again by itself, with the ID of the last event.
+      // Every poll ends with this event. The browser then reconnects by itself, with the last event ID.
       if (!(polls && wasOpen && source.readyState === EventSource.CONNECTING)) resolve("broken");
       wasOpen = false;
     };
@@ -68,7 +68,8 @@ async function hearUntilTrouble(pass, polls, signal) {
   signal.removeEventListener("abort", stop);
   source.close();
   if (trouble === "broken") {
-    // An EventSource does not say why. Without a session we ask on, because another tab may sign in.
+    // An EventSource does not report why it failed, so probe the API. Keep retrying without a session, because another
+    // tab may sign in.
     const why = await get("me", signal).then(() => "connecting", (error) => (error.status === 401 ? "ended" : "away"));
     if (signal.aborted) return false;
     pass("link", why);
