@@ -198,7 +198,7 @@ def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
     """Returns one flag for each of ``count`` sort keys, given a single bool for all keys or a list of flags."""
     per_key = [flags] * count if isinstance(flags, bool) else flags
     if not isinstance(per_key, list | tuple) or len(per_key) != count or any(map(is_misread_flag, per_key)):
-        raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
+        raise UsageError(f"{name}={flags!r}: write True or False, or a list with one bool for each of {count} keys")
     return [bool(flag) for flag in per_key]
 
 

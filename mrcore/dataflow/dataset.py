@@ -267,10 +267,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         def __contains__(self, element):
             if schema_of(self._plan) is not None:
-                _refuse(f"a dataset is lazy, so it has no 'in': for a column, write {element!r} in dataset.columns")
+                _refuse(
+                    f"a dataset is lazy, so it does not support 'in': to test for a column, write {element!r} in "
+                    "dataset.columns"
+                )
             is_key = element_type(self._plan) == "pairs" and not isinstance(element, tuple)
             condition = f"{'x[0]' if is_key else 'x'} == {element!r}"
-            _refuse(f"a dataset is lazy, so it has no 'in': write filter(lambda x: {condition}).size() > 0")
+            _refuse(f"a dataset is lazy, so it does not support 'in': write filter(lambda x: {condition}).size() > 0")
 
         def __setitem__(self, key, value):
             _refuse("a dataset never changes: write dataset = dataset.with_columns(name=mr.col('a') + 1)")
@@ -743,7 +746,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
         if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
-            raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, or else n, got {fraction!r}")
+            raise UsageError(
+                "sample() needs a fraction from 0 to 1, such as 0.01, or a row count n=, but not both, got "
+                f"{fraction!r}"
+            )
         if type(first_argument) is int and first_argument == 1:
             warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
@@ -878,7 +884,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         elif isinstance(plan, nodes.Tokens) and self._is_text() and plan.keys == nodes.LINES:
             text = Dataset(plan.input)
         if cross_lines and was_text(text.plan):
-            raise UsageError("cross_lines=True needs the files: call ngrams() before checkpoint() or cache()")
+            raise UsageError(
+                "cross_lines=True needs the original text files: call ngrams() before checkpoint() or cache()"
+            )
         if keys.ngrams:
             raise UsageError("ngrams() cannot take n-grams as input: call ngrams() once, on words")
         n_max = n if n_max is None else n_max
@@ -1009,7 +1017,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 raise UsageError("sort(key=f) takes only reverse=: to sort by several keys, make f return a tuple")
             return self._transform(sorted_elements, "sort", key, reverse or (descending == [True] or descending))
         if any(map(callable, keys)):
-            raise UsageError("sort() takes one function: let it return a tuple, or pass reverse=True by name")
+            raise UsageError(
+                "sort() takes one function: to sort by several keys, return a tuple; for descending order, pass "
+                "reverse=True by name"
+            )
         # Case 2: rows, by columns or expressions.
         names = getattr(self, "columns", ()) or scored_columns(self._plan) or ()
         has_columns = any(
@@ -1878,7 +1889,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         if any(map(callable, columns)):
             if len(columns) > 1:
-                raise UsageError("sort_by() takes one function: let it return a tuple, or pass descending= by name")
+                raise UsageError(
+                    "sort_by() takes one function: to sort by several keys, return a tuple; to set the direction, "
+                    "pass descending= by name"
+                )
             return self.sort(*columns, descending=descending)
         rows = self._rows()
         names = cast("tuple[str, ...]", columns)
@@ -2172,7 +2186,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         is_ordered = isinstance(computed.get("maintain_order"), bool) and computed.pop("maintain_order")
         groups: Grouped[Any] = (OrderedGroups if is_ordered else Grouped)(self._rows().plan, (), Dataset)
         if not groups._keyed(columns, computed)._by:
-            raise UsageError("group_by() needs at least one column: agg() of a dataset aggregates all rows")
+            raise UsageError(
+                "group_by() needs at least one column: to aggregate all rows, call agg() directly on the dataset"
+            )
         return groups
 
     def group_by_dynamic(self, index_column: str, *, every: Any, group_by: Any = ()) -> Grouped[Any]:
@@ -3851,8 +3867,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         plan = self._plan
         if not columns or within is None:
             raise UsageError(
-                "de-duplication needs columns and within, as in distinct('id', within='1h'); group_by('id').agg() "
-                "returns each id once"
+                "de-duplication needs columns and within=, as in distinct('id', within='1h'); to get each id once "
+                "without a time limit, use group_by('id').agg()"
             )
         if not isinstance(plan, nodes.EventTime) or plan.clock.ids:
             raise UsageError("distinct(within=...) needs event times: call it directly after with_time()")
@@ -3990,7 +4006,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 raise no_columns(name, self._plan)
             return rows._sink(name, form, path, write_options)
         if by and write_options.single:
-            raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
+            raise UsageError(
+                "partition_by cannot be combined with single=True, because partitioned output is a directory of files"
+            )
         target = target_of(
             output_path(path),
             PYTHON,
@@ -4001,7 +4019,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             is_stream=not self._plan.is_bounded,
         )
         if not form and columns is None:
-            target.check_pairs("call named() for rows, or write_tsv() for such lines")
+            target.check_pairs("call named() to convert the pairs to rows, or write_tsv() for tab-separated lines")
         if form in ("", "tsv"):
             if columns is None:
                 form = "tsv"  # pairs, as "key TAB value" lines

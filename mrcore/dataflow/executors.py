@@ -339,7 +339,9 @@ def parse_resources(resources: Mapping[str, Any] | None) -> TaskResources:
     unknown = sorted(set(resources) - {"memory", "cpu"})
     cpu = resources.get("cpu", 1)
     if unknown or isinstance(cpu, bool) or not isinstance(cpu, int | float):
-        raise UsageError(f"resources {dict(resources)!r}: write {{'memory': '2GiB', 'cpu': 1}}, or one of the two")
+        raise UsageError(
+            f"invalid resources {dict(resources)!r}: write {{'memory': '2GiB', 'cpu': 1}}; either key may be omitted"
+        )
     return TaskResources(parse_bytes(resources.get("memory")), float(cpu))
 
 

@@ -292,7 +292,7 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
     check_function(f"{name}.map", records, job.map)
     hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
     if has_map_batches and type(records) is not Scan:
-        raise UsageError(f"map_batches() takes the lines of files: {name}: use it directly after read_text()")
+        raise UsageError(f"map_batches() takes the lines of files: {name}: apply this job directly after read_text()")
     pairs = (
         Batches(records, job.map_batches, hooks) if has_map_batches else Apply(records, "map_record", job.map, hooks)
     )
@@ -311,7 +311,7 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
             aggregate = job.combine
     reduce = job.reduce if _own(job, "reduce") else None
     if combine is not None and reduce is None:  # the output would depend on memory and splits
-        raise UsageError(f"combine() without reduce(): {name}: define reduce(), or set reduce = combine")
+        raise UsageError(f"job defines combine() without reduce(): {name}: define reduce(), or set reduce = combine")
     partitioner = job.partition if _own(job, "partition") else None
     if reduce is None and aggregate is None:
         return Repartition(pairs, partitions, partitioner, hooks, order)

@@ -328,7 +328,7 @@ def _of_class(
     resume = run_options.get("resume", False)
     reducers = run_options.get("reducers")
     if single and output is None:
-        raise UsageError("single=True requires an output: give the file")
+        raise UsageError("single=True requires an output: pass the path of the file as output=")
     if resume and output is None:
         raise UsageError("resume=True requires an output: give the directory to resume")
     check_job_reducers(reducers)
@@ -341,7 +341,7 @@ def _of_class(
         spelling = PYTHON._replace(output="output=", compression="output_compression={!r}")
         compression = run_options.get("output_compression", "auto")
         target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
-        target.check_pairs("name it *.tsv, or write rows with a Dataset", may_refuse=not single)
+        target.check_pairs("name the output *.tsv, or write rows with a Dataset", may_refuse=not single)
         overwrite = run_options.get("overwrite", False)
         sink = sink_at(output, single=target.single, overwrite=overwrite, resume=target.resume, spelling=spelling)
         end = Write(plan, single=target.single, partitions=reducers or None, text=target.text_options("tsv"))

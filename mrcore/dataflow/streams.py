@@ -273,7 +273,9 @@ def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
     for end in [_end_of(sink, 0) for sink in sinks]:
         if end.paths:
             remedy = "write to Kafka, PostgreSQL or another mr.StreamSink, or use a local state"
-            problem = f"cannot combine a local output with a state in a store: {shown(end.paths[0])} and {shown(state)}"
+            problem = (
+                f"cannot combine a local output with state in an object store: {shown(end.paths[0])} and {shown(state)}"
+            )
             raise UsageError(f"{problem}: {remedy}")
 
 
@@ -284,7 +286,8 @@ def _check_sources(code: StreamCode, state: bytes) -> None:
             source_name = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
             remedy = "read from Kafka or another mr.StreamSource, or use a local state"
             raise UsageError(
-                f"cannot combine a local input with a state in a store: {source_name} and {shown(state)}: {remedy}"
+                f"cannot combine a local input with state in an object store: {source_name} and {shown(state)}: "
+                f"{remedy}"
             )
 
 
@@ -292,10 +295,11 @@ def _for_store(settings: StreamSettings, state: bytes) -> StreamSettings:
     """Returns the settings adjusted for a state in an object store, where each epoch costs a request."""
     if settings.skipped is not None:
         raise UsageError(
-            f"cannot use skipped= with a state in a store: remove it, and read the rows in {shown(state)}skipped/"
+            "cannot use skipped= with state in an object store: remove the option, and read the skipped rows in "
+            f"{shown(state)}skipped/"
         )
     if settings.sync == "none":
-        note_unused(["sync"], "a state in a store, where each epoch is durable")
+        note_unused(["sync"], "state in an object store, where each epoch is already durable")
     return settings._replace(sync="epoch", epoch=STORE_EPOCH_US if settings.epoch is None else settings.epoch)
 
 
@@ -372,9 +376,10 @@ def _state_of(sinks: Sequence[Sink], stream_options: Mapping[str, object]) -> by
     if len(set(paths)) > 1:
         if "state" not in stream_options:
             raise UsageError(
-                f"the sinks of one stream have different states: {state_arguments!r}: pass state= to mr.submit()"
+                f"the sinks of one stream have different state directories: {state_arguments!r}: pass state= to "
+                "mr.submit()"
             )
-        note_unused(["state"], "a sink whose stream is started with another state")
+        note_unused(["state"], "a sink whose stream is started with another state directory")
     return paths[0]
 
 

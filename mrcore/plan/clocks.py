@@ -247,8 +247,9 @@ def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Nod
         return timed_branches(reordered_plan, method, with_order=with_order)
     if has_watermark and not _is_in_order(timed.input):
         raise UsageError(
-            f"{method}(): lateness is decided per file, so only where(), select(), map() and filter() may come "
-            "between reading and with_time(): or write with_time(..., disorder=None), and no row is late"
+            f"{method}(): late rows are detected per file, so only where(), select(), map() and filter() may come "
+            "between reading and with_time(): call with_time() earlier, or write with_time(..., disorder=None) so "
+            "that no row is late"
         )
     return [_with_clock(timed)]
 
@@ -286,7 +287,8 @@ def _below_joins(timed: EventTime, steps: list[Node]) -> Node | None:
     for name in (timed.clock.time, *timed.clock.ids):
         if name not in (schema_of(join_input) or ()) or not all(_keeps_column(step, name) for step in crossed_steps):
             raise UsageError(
-                f"with_time({name!r}) after a join needs a column that was read from the input: call it before join()"
+                f"with_time({name!r}) after a join needs a column that was read from the input: call with_time() "
+                "before join()"
             )
     return _on_top_of(timed.reading((join_input,)), crossed_steps)
 
@@ -318,7 +320,7 @@ def _retimed(timed: EventTime, rows: Node) -> Node:
     if clock.ids:
         raise UsageError("distinct(within=...) must come before the first window, join or process(): move it there")
     if columns is None:
-        raise UsageError("with_time() after process() needs known columns: pass schema= to it, or call named()")
+        raise UsageError("with_time() after process() needs known columns: pass schema= to process(), or call named()")
     data_columns = [(column.name, Col(column.name)) for column in columns if column.name not in TIMES]
     untimed = InnerSelect(rows, (*data_columns, (_EARLIER_TIME, Col(TIMES[0]))))
     rows = _with_clock(replace(timed, input=untimed, clock=replace(clock, disorder=-1, future=-1, idle=-1)))

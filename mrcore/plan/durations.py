@@ -155,8 +155,8 @@ def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
         return None
     if duration.logical.is_mixed and duration.logical.scale != 1:
         note(
-            f"{show(duration.expression)} combines scaled days and seconds as plain numbers, and when added to a "
-            f"time it counts as {duration.logical.unit}: add each duration to the time on its own"
+            f"{show(duration.expression)} combines scaled days and seconds as plain numbers, and the result is "
+            f"treated as {duration.logical.unit} when it is added to a time: add each duration to the time separately"
         )
     # A duration has a fixed length, so clock changes in the time zone do not affect it.
     moment = apply("to_timestamp", time) if time.logical.zone and not time.logical.is_zone_ignored else time

@@ -66,7 +66,10 @@ def write_in_folders(
         if columns_by_name[name].type == "binary":
             raise UsageError(f"cannot partition by binary column {name!r}: convert it with cast(str)")
     if len(set(by)) < len(by) or len(by) == len(columns_by_name):
-        raise UsageError(f"cannot partition by {', '.join(by)}: name each column once, and leave one for the files")
+        raise UsageError(
+            f"cannot partition by {', '.join(by)}: name each column once, and leave at least one other column to "
+            "store in the files"
+        )
     order = tuple([(name, False) for name in by])
     # A plain sort, with no limit or other options.
     if isinstance(rows, Order) and rows == Order(rows.input, rows.by, rows.names):

@@ -178,7 +178,9 @@ def most_workers(options: Options, memory: int) -> int:
         return WORKERS_MAX
     cores = resources.cores()
     if task.cpu > max(cores, options.workers or 0):
-        raise UsageError(f"a task needs {task.cpu:g} CPUs, but this machine has {cores}: lower resources")
+        raise UsageError(
+            f"a task needs {task.cpu:g} CPUs, but this machine has {cores}: request fewer CPUs in resources"
+        )
     limit = WORKERS_MAX if task.cpu == 1 else max(1, int(max(cores, options.workers or 0) / task.cpu))
     if task.memory is not None:
         if task.memory > memory:
@@ -200,5 +202,5 @@ def parse_split(split: int | str | None) -> int | None:
         return None if split is None else 0
     size = config.parse_size(split) if isinstance(split, str) else split
     if not isinstance(size, int) or isinstance(size, bool) or size < 1:
-        raise UsageError(f"split size out of range: {split}: write a size from 1 byte, or 'file'")
+        raise UsageError(f"split size out of range: {split}: write a size of at least 1 byte, or 'file'")
     return size

@@ -112,9 +112,9 @@ def _tried(
         elif column.type == "string":
             note_once(
                 rows,
-                f"map_batches(): the function gets the nested column {column.name!r} as JSON text, and what it returns "
-                f"for it stays text: state its type with schema={{{column.name!r}: 'json', ...}} to keep it nested, or "
-                "as str",
+                f"map_batches(): the function gets the nested column {column.name!r} as JSON text, so the returned "
+                f"column stays text: pass schema={{{column.name!r}: 'json', ...}} to keep the column nested, or "
+                "declare it as str to keep the text",
             )
     return output_columns, input_names
 

@@ -34,8 +34,8 @@ def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
         raise UsageError(f"the offset of with_row_index() must be an integer from 0 to 2**62, got {offset!r}")
     if not rows.is_bounded:
         raise UsageError(
-            "with_row_index() cannot number a stream, whose files have no order among them: remove follow=True, or "
-            "number the stream's output"
+            "with_row_index() cannot number a stream, because its files have no defined order: remove follow=True, "
+            "or number the rows of the stream's output in a batch job"
         )
     if (schema := schema_of(rows)) is None:
         from mrcore.plan.unions import check_one_schema

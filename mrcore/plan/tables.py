@@ -99,7 +99,8 @@ def csv_table(
     columns = _beside_folders(partition_columns, file_columns)
     if encoding and (binary_names := [column.name for column in columns if column.type == "binary"]):
         raise UsageError(
-            f"cannot read binary column {binary_names[0]!r} from {encoding} text, which is decoded: state it as string"
+            f"cannot read binary column {binary_names[0]!r} from {encoding} text, because decoding changes the "
+            "bytes: declare the column as string"
         )
     return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, schema_columns)
 
@@ -308,7 +309,10 @@ def columnar_table(
     if may_grow:
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
         if not inputs:
-            raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
+            raise InputError(
+                "cannot infer the schema, because no file is complete yet: state the columns, such as schema='ts "
+                "timestamp, user string'"
+            )
     sampled_inputs = inputs if options_of(paths).unites_columns else sampled(inputs)
     (columns, inner) = columns_and_inner((), find(sampled_inputs, form, ()))
     size = _text_bytes(inputs)

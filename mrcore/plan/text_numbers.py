@@ -70,8 +70,8 @@ def as_number(rows: Node, column: Column) -> Expression:
         others = f" (and {', '.join(map(repr, column.markers[1:4]))})" if len(column.markers) > 1 else ""
         note_once(
             rows,
-            f"column {column.name!r} is used as numbers, and {marker!r}{others} as a missing value: "
-            f"--null={_shell_word(marker)} (nulls=[{marker!r}]) makes that null in all steps",
+            f"column {column.name!r} is used as numbers, and {marker!r}{others} is treated as a missing value: write "
+            f"--null={_shell_word(marker)} (nulls=[{marker!r}]) to read that value as null in all steps",
         )
     return Call(f"parse_{column.numbers or 'float'}", (without_separators(column),))
 
@@ -135,7 +135,10 @@ def why_text(column: Column) -> str:
         )
     if is_missing(value.encode()):
         options = f"--null={_shell_word(value)} --type {_shell_word(f'{column.name}=float')}"
-        return f"it has only markers such as {value!r} in the sample: write {options} if the others are numbers"
+        return (
+            f"its sample has only missing-value markers such as {value!r}: write {options} if the other values are "
+            "numbers"
+        )
     if not any(character.isdigit() for character in value):
         return f"it has the value {value!r}: write --null={_shell_word(value)} if that marks a missing value"
     if value.lstrip("+-").replace(".", "", 1).isdigit():
@@ -174,8 +177,8 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     elif column is not None and re.fullmatch(_QUOTED, first_value := first_text(rows, name, JsonLines)):
         note_once(
             rows,
-            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: "
-            f"--type {_shell_word(f'{name}=float')} reads them, with --null for texts such as NA",
+            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: --type "
+            f"{_shell_word(f'{name}=float')} reads them as numbers; add --null for missing-value markers such as NA",
         )
     elif origins and all(origin.column.numbers for origin in origins):
         note_once(
@@ -190,7 +193,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
                 rows,
                 f"column {name!r} has {source_column.markers[0]!r} among its numbers, and is compared as text after "
                 f"a conversion to text: --null={_shell_word(source_column.markers[0])} "
-                f"(nulls={[source_column.markers[0]]}) reads numbers",
+                f"(nulls={[source_column.markers[0]]}) reads the column as numbers",
             )
 
 
@@ -203,9 +206,10 @@ def check_order(rows: Node, values: Value) -> None:
             name = ".".join(filter(None, [origin.column.name, *origin.path]))
         note_once(
             rows,
-            f"column {name!r} has ordered categories, but is compared by value: for their order, give each a rank, as "
-            f"in mr.col({name!r}).cast(str).replace({{'small': '0', 'medium': '1', 'large': '2'}})"
-            ".cast(int, strict=True); to keep the order of values, cast() them first",
+            f"column {name!r} has ordered categories, but is compared by value: to compare in category order, map "
+            "each category to a rank, as in "
+            f"mr.col({name!r}).cast(str).replace({{'small': '0', 'medium': '1', 'large': '2'}}).cast(int, "
+            "strict=True); to keep comparing by value, cast() the column first",
         )
 
 
@@ -224,8 +228,8 @@ def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False
             if column.markers and (column.is_sampled or meets_others or len(origins) > 1):
                 note_once(
                     rows,
-                    f"keys of column {column.name!r} are numbers, so {column.markers[0]} equals its other spellings: "
-                    f"--type {_shell_word(f'{column.name}=string')} keeps them apart",
+                    f"keys of column {column.name!r} are numbers, so {column.markers[0]} and other spellings of that "
+                    f"number are the same key: --type {_shell_word(f'{column.name}=string')} keeps them apart",
                 )
                 break
 

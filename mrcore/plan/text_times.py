@@ -82,7 +82,10 @@ def with_formats(table: Table, formats: Mapping[str, str], declared_columns: Seq
     format_by_name = {**formats, **{column.name: column.format for column in declared_columns if column.format}}
     for column in (*table.columns, *table.inner):
         if column.in_path and column.name in format_by_name:
-            raise UsageError(f"partition column {column.name!r} takes no format: remove it, and use date(format=)")
+            raise UsageError(
+                f"partition column {column.name!r} takes no format: remove the format, and parse the column with "
+                "date(format=)"
+            )
         if column.type in TIMES and column.name not in format_by_name:
             sample = sample_of(((table, column),))
             format_by_name[column.name] = _order(column.name, sample, type_option(column.name, column.type, "ORDER"))
@@ -119,10 +122,13 @@ def as_time(rows: Node, name: str) -> Call | None:
     if not _has_order(sample, name):
         return None
     if (sample.others and not sample.is_iso) or not rows.is_bounded:
-        remedy = f"{sample.option(sample.kind)} reads them"
+        remedy = f"{sample.option(sample.kind)} reads them as times"
         if sample.others:
             conversion = f"col({name!r}).{sample.kind}()"
-            remedy = f"it also has {sample.other!r}: mark that as missing with --null (nulls=), or write {conversion}"
+            remedy = (
+                f"the column also has {sample.other!r}: mark that value as missing with --null (nulls=), or write "
+                f"{conversion}"
+            )
         _tell(sample, f"column {name!r} has times such as {sample.first!r}, which are compared as text: {remedy}")
         return None
     return _parsed(sample, name)
@@ -352,7 +358,7 @@ def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Express
 def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expression | None:
     """Returns a time string expression prefixed with a chronological sort key, or None for other values.
 
-    A literal qualifies only if ``beside``, the other operand, is a column of times.
+    A literal qualifies only if ``other_operand`` is a column of times.
     """
     if isinstance(value, Call) and value.operation == "split_part" and value.arguments[1] == Lit(SORT_KEY_END):
         return value.arguments[0]
@@ -425,7 +431,7 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
         if is_inferred and are_iso and not first_text(rows, name) and not sample_of(origins).others:
             return time_of_text(Col(name), "timestamp", "")
         if are_iso and re.match(_FULL_DATE, first := first_text(rows, name)):
-            remedy = f"col({name!r}).timestamp(format=...) reads them"
+            remedy = f"col({name!r}).timestamp(format=...) reads the values as times"
             other = sample_of(origins).other or first
             text = f"column {name!r} is compared as text, because {other!r} is not a time in a known spelling: {remedy}"
             _tell(sample_of(origins), text)
@@ -445,8 +451,9 @@ def _times_for_literals(rows: Node, name: str, texts: Sequence[str], *, is_equal
     if offset_of(sample.first).strip("+-0") and not all(map(offset_of, texts)):
         _tell(
             sample,
-            f"column {name!r} has times with an offset, such as {sample.first!r}, and a time without one counts as "
-            f"UTC: add the offset to it, or compare text with {sample.option('string')}",
+            f"column {name!r} has times with an offset, such as {sample.first!r}, but is compared with a time that "
+            "has no offset and counts as UTC: add an offset to that time, or compare text with "
+            f"{sample.option('string')}",
         )
     return _parsed(sample, name)
 

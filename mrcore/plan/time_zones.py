@@ -99,7 +99,7 @@ def fit_windows(rows: Node, windows: Tumbling | Sliding | Sessions) -> Tumbling 
     if takes_zone and not logical.is_zone_ignored:
         return Tumbling(show_period(slide), show_period(period_of(windows.offset)), logical.zone)
     if takes_zone:
-        remedy = f"write zone={logical.zone!r} for local days, or zone='UTC' to keep these"
+        remedy = f"write zone={logical.zone!r} for local days, or zone='UTC' to keep UTC days"
     else:
         remedy = f"for local times, apply {_conversion_to(logical.zone, is_naive=True)} before with_time()"
     note_once(rows, f"{windows!r} aligns its windows to UTC, although the times have the zone {logical.zone}: {remedy}")

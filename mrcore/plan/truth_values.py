@@ -42,9 +42,9 @@ def check_comparison(rows: Node, operands: Sequence[Value]) -> None:
             if spelling not in literal_spellings:
                 note_once(
                     rows,
-                    f"{show(values.expression)} is text, so its {example!r} differs from "
-                    f"{literal_spellings[min(literal_spellings)]!r} and the like: apply cast(bool) to it, and "
-                    "compare it with True or False",
+                    f"{show(values.expression)} is text, so its value {example!r} does not match other spellings "
+                    f"such as {literal_spellings[min(literal_spellings)]!r}: apply cast(bool) to the column, and "
+                    "compare the result with True or False",
                 )
                 return
 

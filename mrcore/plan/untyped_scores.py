@@ -5,7 +5,10 @@ from __future__ import annotations
 from mrcore.plan import nodes
 from mrcore.plan.properties import fields_of
 
-REMEDY = "if the model of score() returns numbers, annotate it with -> list[float]; else declare them with named()"
+REMEDY = (
+    "if the model of score() returns numbers, annotate it with -> list[float]; otherwise declare the columns with "
+    "named()"
+)
 
 
 def scored_columns(plan: nodes.Node) -> list[str] | None:

@@ -67,7 +67,7 @@ def counted(rows: Node, names: tuple[str, ...], min_count: int = 1) -> Node:
         UsageError: the rows already have a column named ``count``.
     """
     if COUNT.name in names:
-        remedy = "add it up, as in group_by('word').agg(n=mr.sum('count')), or call size() for the number of rows"
+        remedy = "sum that column, as in group_by('word').agg(n=mr.sum('count')), or call size() for the number of rows"
         raise UsageError(f"the rows have a column 'count' already: {remedy}")
     counts = _counted_first(rows, min_count)
     if counts is not None:

@@ -26,15 +26,15 @@ cdef tuple FAULTS = (  # in the order of the C enumeration
     "nothing is wrong",
     "a record extends past the end of its block",
     "a number is cut off or too large",
-    "a value without a group, or a group without postings",
-    "document ids that do not ascend",
-    "a document id that no file has",
-    "a count that is 0 or exceeds int64",
+    "a value has no group of postings, or a group is empty",
+    "the document ids do not ascend",
+    "a document id does not belong to any file",
+    "a count is 0 or exceeds int64",
 )
 
 
 cdef object overflow_error():
-    return MrcoreError("a count of an index overflowed int64")
+    return MrcoreError("a word count in the inverted index overflowed int64")
 
 
 cdef object corruption_error(_c.mr_postings_fault fault, size_t offset):
@@ -158,7 +158,7 @@ cdef class PostingsText:
 
     def __init__(self, list paths not None, bint counts, size_t room=1 << 20):
         if room < 1:
-            raise ValueError("room must be at least 1")
+            raise ValueError("room, the size of the output buffer, must be at least 1 byte")
         cdef uint64_t path_end = 0
         cdef size_t i = 0
         cdef bytes path
@@ -209,7 +209,9 @@ cdef class PostingsText:
             status = _c.MR_NEED_FLUSH if view.shape[0] else _c.MR_OK
             while status == _c.MR_NEED_FLUSH:
                 if generation != self.generation:
-                    raise ValueError("lines() was called again: its buffer is in use")
+                    raise ValueError(
+                        "this iterator is no longer valid: lines() was called again and reuses its buffer"
+                    )
                 with nogil:
                     status = _c.mr_postings_format(&self.text, &view[0], view.shape[0], &out[filled], room - filled,
                                                    &written)

@@ -34,13 +34,13 @@ def counter_notes(plan: Node, graph: StageGraph) -> tuple[str, ...]:
     """
     plan_nodes = nodes.walk(plan)
     reasons = {
-        "runs more than once for an element, so it counts each time": _repeated(plan_nodes, graph),
-        "gets only the elements of sample(), and counts no others": _sampled(plan_nodes),
-        "stops once limit() or take() has enough elements, and counts no others": _limited(graph),
+        "runs more than once for an element, and every run is counted": _repeated(plan_nodes, graph),
+        "gets only the elements of sample(), so the other elements are not counted": _sampled(plan_nodes),
+        "stops once limit() or take() has enough elements, so the rest are not counted": _limited(graph),
     }
     return tuple(
         [
-            f"counters: {name} {reason}: call cache() after it to count each element once"
+            f"counters: {name} {reason}: call cache() after that step to count each element once"
             for reason, names in reasons.items()
             if (name := next(names, ""))
         ]

@@ -88,7 +88,7 @@ def reduce_aggregations(context: JoinContext) -> Node:
 
 
 def find_reducible(rows: Node, keys: Iterable[str], context: JoinContext) -> Reducible | None:
-    """Returns the aggregation behind a join input if dropping unmatched groups is unobservable, otherwise None."""
+    """Returns the aggregation that feeds a join input if dropping its unmatched groups is safe, otherwise None."""
     names = {key: key for key in keys}
     steps: list[Node] = []
     while isinstance(rows, nodes.Where | nodes.Select) and not context.is_shared(rows) and len(steps) < STEPS_MAX:
