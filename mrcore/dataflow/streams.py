@@ -212,7 +212,7 @@ def _plan_of(
     memory = resources.memory or MEMORY
     workers = resources.workers or 1
     if not 1 <= workers <= WORKERS_MAX:
-        raise UsageError(f"{workers} workers: a stream takes 1 to {WORKERS_MAX}")
+        raise UsageError(f"a stream takes 1 to {WORKERS_MAX} workers, got {workers}")
     if workers > 1 and (reason := _single_worker_reason(code, sinks, workers, memory)):
         note(f"using one worker instead of {workers}: {reason}")
         workers = 1
@@ -262,7 +262,10 @@ def _single_worker_reason(code: StreamCode, sinks: Sequence[Sink], workers: int,
     if code.single_worker_reason or not code.program.ran_in_one_process:
         return code.single_worker_reason
     if memory < MEMORY_MIN * workers:
-        return f"they need {MEMORY_MIN * workers >> 20} MiB or more: raise the stream's memory, or ask for fewer"
+        return (
+            f"{workers} workers need {MEMORY_MIN * workers >> 20} MiB or more: raise the stream's memory, or use "
+            "fewer workers"
+        )
     from mrcore.streaming.runner.in_process import in_process_reason
 
     return in_process_reason(code, [sink.end for sink in sinks])

@@ -348,14 +348,14 @@ def _extreme_of_two(rows: Node, operation: str, left: Expression, right: Express
     """Returns an expression for the earlier or later of two time strings, or None if the operands are not such."""
     # The left operand may be a nested minimum or maximum of many columns, so it is examined last and keeps its sort
     # key.
-    right_key = _sortable_value(rows, right, beside=left)
-    left_key = None if right_key is None else _sortable_value(rows, left, beside=right)
+    right_key = _sortable_value(rows, right, other_operand=left)
+    left_key = None if right_key is None else _sortable_value(rows, left, other_operand=right)
     if left_key is None or right_key is None:
         return None
     return original_text(Call(operation, (left_key, right_key)))
 
 
-def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expression | None:
+def _sortable_value(rows: Node, value: Expression, other_operand: Expression) -> Expression | None:
     """Returns a time string expression prefixed with a chronological sort key, or None for other values.
 
     A literal qualifies only if ``other_operand`` is a column of times.
@@ -364,7 +364,7 @@ def _sortable_value(rows: Node, value: Expression, beside: Expression) -> Expres
         return value.arguments[0]
     times = _times_of_texts(rows, value)
     is_time_in_text = isinstance(value, Lit) and not value.kind and is_time(str(value.value))
-    if isinstance(value, Lit) and is_time_in_text and (other_times := _times_of_texts(rows, beside)) is not None:
+    if isinstance(value, Lit) and is_time_in_text and (other_times := _times_of_texts(rows, other_operand)) is not None:
         times = time_of_text(value, "timestamp", _order_of_literal(str(value.value), other_times))
     return None if times is None else _with_sort_key(value, Call("to_text", (times,)))
 
