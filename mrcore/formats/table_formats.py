@@ -48,7 +48,7 @@ def format_of(paths: tuple[str | bytes, ...], *, raw: bool, check_start: StartCh
         names = ", ".join([shown(path) for path in path_by_format.values()])
         raise UsageError(
             f"the input has files of several formats: {names}: select one format with a pattern, such as "
-            "'data/**/*.csv'; if only their names differ, add --format"
+            "'data/**/*.csv'; if all files have the same format despite their names, add --format"
         )
     return next(iter(path_by_format), "csv")
 

@@ -162,7 +162,9 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         pattern_bytes = "".join(texts).encode()
         if len(pattern_bytes) * len(set(pattern_bytes)) > MOVES_MAX:
             remedy = "pass fewer at a time and join the results with |, or use is_in() for whole values"
-            raise UsageError(f"str.contains_any(): texts of {len(pattern_bytes):,} bytes are too long: {remedy}")
+            raise UsageError(
+                f"str.contains_any(): the search strings are too long ({len(pattern_bytes):,} bytes in total): {remedy}"
+            )
         return self._call("str.contains_any", msgspec.json.encode(texts).decode(), bool(ascii_case_insensitive))
 
     def strip_chars(self, characters: str | None = None) -> Expr:
@@ -235,7 +237,10 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
             DE-2026-17  2026    17
         """
         if type(length) is int and length < 0:
-            raise UsageError(f"str.slice(length={length}): it cannot be negative: str.head({length}) drops the end")
+            raise UsageError(
+                f"str.slice(length={length}): the length cannot be negative: use str.head({length}) to drop "
+                "characters from the end"
+            )
         max_length: Any = INT_MAX if length is None else length
         if isinstance(length, str):
             max_length = Call("choose", (Call("is_null", (Col(length),)), Lit(INT_MAX), Col(length)))
@@ -328,7 +333,10 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         if type(base) is not int or not 2 <= base <= 36:
             raise UsageError(f"str.to_integer(base={base!r}): use an int from 2 to 36")
         if cast_operation(dtype) != "to_int":
-            raise UsageError(f"str.to_integer(dtype={dtype!r}): leave it out, and apply cast() to the result")
+            raise UsageError(
+                f"str.to_integer(dtype={dtype!r}): this dtype is not supported: leave it out, and apply cast() to "
+                "the result"
+            )
         parsed = self._call("str.to_integer", base)
         return call("math.required", parsed, self._values) if strict else parsed
 

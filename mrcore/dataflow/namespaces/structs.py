@@ -46,7 +46,9 @@ class StructMethods(Namespace):
         return self.field(name)
 
     def __iter__(self) -> NoReturn:
-        raise UsageError("an expression has no fields until a job runs: unnest() gives a column for each")
+        raise UsageError(
+            "cannot iterate over the fields of a struct expression: use unnest() to turn each field into a column"
+        )
 
 
 def _extracted_group(values: Expr, name: str) -> Expr | None:

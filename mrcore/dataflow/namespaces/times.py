@@ -572,7 +572,10 @@ class ParsingMethods(Namespace):
         if name == "date":
             return self.to_date(format, strict=strict, exact=exact)
         if name not in ("datetime", "timestamp"):
-            raise UsageError(f"str.strptime({dtype!r}): write str.to_datetime(format) or str.to_date(format)")
+            raise UsageError(
+                f"str.strptime({dtype!r}): the type must be a date or a datetime: write str.to_datetime(format) or "
+                "str.to_date(format)"
+            )
         unit = getattr(dtype, "time_unit", None)
         zone = getattr(dtype, "time_zone", None)
         return self.to_datetime(format, time_unit=unit, time_zone=zone, strict=strict, exact=exact, ambiguous=ambiguous)
@@ -580,7 +583,9 @@ class ParsingMethods(Namespace):
     def _parsed(self, operation: str, kind: str, form: str | None, strict: bool, exact: bool) -> Expr:
         """Validates the format ``form``, and returns the expression that parses text as a date or a timestamp."""
         if not exact:
-            raise UsageError("exact=False is not supported: cut the time out first, with str.extract(pattern)")
+            raise UsageError(
+                "exact=False is not supported: extract the time from the text first, with str.extract(pattern)"
+            )
         if form is not None:
             reading_format(_fixed(form, "format"), kind)
         return self._call(operation, form or "", bool(strict))
@@ -613,7 +618,7 @@ def _length(every: str | datetime.timedelta) -> str:
     """Validates the ``every`` argument of ``truncate()`` or ``round()``, and returns it as canonical text."""
     period = parse_period(_fixed(every, "every"), "every")
     if max(period.months, period.length) <= 0:
-        raise UsageError(f"every={every!r}: it must be more than 0")
+        raise UsageError(f"every={every!r}: the interval must be more than 0")
     if (period.months and period.length) or (isinstance(every, str) and "w" in every and not period.are_weeks):
         remedy = f"write {period.months}mo" if period.months else f"write {period.length // DAY}d"
         raise UsageError(f"every={every!r}: months and weeks do not mix with other units: {remedy}")

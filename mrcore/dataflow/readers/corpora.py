@@ -116,7 +116,9 @@ def mix(
         raise UsageError("mix() needs sources with weights: write mix({'a/': 0.7, 'b/': 0.3}) or mix([a, b], [7, 3])")
     plans = [source.plan if isinstance(source, Dataset) else _plan_of_files(source) for source in sources]
     if not all(plan.is_bounded for plan in plans):
-        raise UsageError("mix() needs all documents, which a stream never has: read the files without follow=True")
+        raise UsageError(
+            "mix() needs all documents in advance, so it cannot run on a stream: read the files without follow=True"
+        )
     step = mix_step(list(map(source_name, plans)), weights, tokens, tokenizer, max_epochs, seed, field)
     return Dataset(curated(nodes.Mixture(tuple(plans)), step, None))
 

@@ -88,7 +88,7 @@ def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> A
         names = [default if name is None else name for name, default in zip(index.names, unnamed, strict=True)]
         columns = [*[(name, index.get_level_values(level)) for level, name in enumerate(names)], *columns]
     elif include_index is None and (named := [name for name in index.names if name is not None]):
-        remedy = "pass include_index=True to from_pandas() to keep it, or False"
+        remedy = "pass include_index=True to from_pandas() to keep it, or include_index=False to silence this note"
         note(f"the index of the pandas frame is left out: {', '.join(map(repr, named))}: {remedy}")
     arrays = [
         _array_of("from_pandas", name, values, from_pandas=nan_to_null or values.dtype.kind != "f")
@@ -119,7 +119,7 @@ def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
     }
     if len(lengths := {len(array): name for name, array in arrays.items()}) > 1:
         details = ", ".join([f"{name!r} has {length:,}" for length, name in lengths.items()])
-        raise UsageError(f"{call}() needs columns of one length: {details}")
+        raise UsageError(f"{call}() needs columns of equal length, but their numbers of values differ: {details}")
     row_count = next(iter(lengths), 1)
     all_arrays = [
         arrays[name]
@@ -147,7 +147,7 @@ def _array_of(call: str, name: object, values: Any, *, from_pandas: bool) -> Any
         # Pyarrow silently coerces datetimes mixed with dates, and str mixed with bytes.
         coerced_type = {"date32[day]": datetime.datetime, "binary": str}.get(str(array.type))
         if coerced_type is not None and any(isinstance(value, coerced_type) for value in values):
-            raise TypeError(f"some are {coerced_type.__name__}")
+            raise TypeError(f"some values have type {coerced_type.__name__}")
         return array
     except (arrow.ArrowException, OverflowError, TypeError, ValueError) as error:
         reason = str(error).partition("\n")[0]

@@ -110,7 +110,10 @@ def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
         [{'country': 'DE', 'amount': 9.5, 'year': 2026}, {'country': 'FR', 'amount': None, 'year': 2026}]
     """
     if not isinstance(data, Mapping):
-        raise UsageError(f"from_dict() needs columns by name, such as {{'a': [1, 2]}}, got {type(data).__name__}")
+        raise UsageError(
+            f"from_dict() needs a dict that maps column names to values, such as {{'a': [1, 2]}}, got "
+            f"{type(data).__name__}"
+        )
     return Dataset(stored("from_dict", of_columns("from_dict", data)))
 
 

@@ -79,7 +79,9 @@ def listen(
     from mrcore.windowing.times import parse_duration
 
     if (spool is None) == (keep is None):
-        raise UsageError("listen() needs one directory for incoming data: spool=DIR, or keep=DIR to retain everything")
+        raise UsageError(
+            "listen() needs exactly one directory for incoming data: spool=DIR, or keep=DIR to retain everything"
+        )
     if format not in _ENDINGS:
         raise UsageError(f"format={format!r}: write 'jsonl', 'csv' or 'text'")
     scheme, _, endpoint = str(address).partition(":")

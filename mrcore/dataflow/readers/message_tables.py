@@ -54,9 +54,11 @@ class MessageTable:
         declared_types = {**self._key_types, **({} if types is None else types_translated(types))}
         declared_schema = schema if isinstance(schema, str | bytes | os.PathLike | None) else types_translated(schema)
         if self._format.name == "text" and declared_schema is not None:
-            raise UsageError("format='text' has the one column value: remove schema=, or use another format")
+            raise UsageError(
+                "format='text' always gives a single column, named 'value': remove schema=, or use another format"
+            )
         if self._format.name == "csv" and declared_schema is None:
-            raise UsageError(f"messages of CSV have no header: {self._name}: name their columns, as in {_EXAMPLE}")
+            raise UsageError(f"CSV messages have no header: {self._name}: name their columns, as in {_EXAMPLE}")
         build_table = functools.partial(self._table, declared_schema, declared_types)
         if not follow:
             return Dataset(build_table())
@@ -128,9 +130,13 @@ class MessageTable:
             lines = Outages(FIRST_CONTACT_S).retry(self._name, lambda: lines_of_sample(values, self._format))
         except BadRecordError as error:
             remedy = "set format= to 'csv', 'text' or 'avro', or pass a function as decode="
-            raise InputError(f"no sampled message is a row: {self._name}: {error}: {remedy}") from None
+            raise InputError(
+                f"none of the sampled messages can be parsed as a row: {self._name}: {error}: {remedy}"
+            ) from None
         if not lines:
-            raise InputError(f"no messages to infer the columns from: {self._name}: state them, as in {_EXAMPLE}")
+            raise InputError(
+                f"no messages to infer the columns from: {self._name}: declare the columns, as in {_EXAMPLE}"
+            )
         with tempfile.NamedTemporaryFile(suffix=".jsonl") as file:
             file.write(b"\n".join([*lines, b""]))
             file.flush()

@@ -220,13 +220,16 @@ def read_source(
     if not isinstance(source, StreamSource):
         raise UsageError(f"read_source() needs an instance of a subclass of mr.StreamSource, got {source!r}")
     if not isinstance(source.name, str) or not source.name or not source.name.isprintable():
-        raise UsageError(f"{type(source).__name__} has the name {source.name!r}: set its attribute name to some text")
+        raise UsageError(
+            f"{type(source).__name__} has the invalid name {source.name!r}: set its 'name' attribute to a non-empty, "
+            "printable str"
+        )
     format_name = "jsonl" if format == "json" else format
     if format_name not in FORMATS:
         remedy = did_you_mean(str(format), FORMATS, "write 'jsonl', 'csv', 'text' or 'avro', or pass decode=")
         raise UsageError(f"format={format!r}{remedy}")
     if decode is not None and format_name != "jsonl":
-        raise UsageError(f"decode= takes the place of format={format!r}: remove one of them")
+        raise UsageError(f"decode= cannot be combined with format={format!r}: remove one of them")
     if not isinstance(metadata, bool | str):
         raise UsageError(f"metadata={metadata!r}: write True, or a prefix for the names of its columns")
     if metadata and not source.metadata_columns:
@@ -239,7 +242,9 @@ def read_source(
     if key_types and key_format is None:
         key_format = "avro" if format_name == "avro" else "json"
     if tombstones is not None and (not isinstance(tombstones, str) or not tombstones):
-        raise UsageError(f"tombstones={tombstones!r}: name the column that marks them, as in tombstones='deleted'")
+        raise UsageError(
+            f"tombstones={tombstones!r}: name the column that marks tombstone messages, as in tombstones='deleted'"
+        )
     rules = MessageRules(tuple(added), tuple(key_types), key_format or "", tombstones or "", revision=1)
     _check_rules(source, rules)
     if isinstance(source, KafkaSource):

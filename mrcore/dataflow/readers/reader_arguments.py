@@ -41,7 +41,7 @@ _HINTS = ("low_memory", "rechunk", "cache", "parallel", "use_statistics", "memor
 """Arguments that only tune the performance of Polars. They are ignored."""
 
 _SKIP = "pass executor=mr.Local(skip_bad='1%') to the action or the sink, which skips malformed rows"
-_CAST = "the files have their types: cast afterwards, as in .with_columns(mr.col('a').cast(float))"
+_CAST = "the column types come from the files: cast afterwards, as in .with_columns(mr.col('a').cast(float))"
 _REMEDIES = {
     **dict.fromkeys(("ignore_errors", "on_bad_lines", "mode", "error_bad_lines", "skip_bad"), _SKIP),
     **dict.fromkeys(
@@ -52,7 +52,7 @@ _REMEDIES = {
     **dict.fromkeys(("filepath_or_buffer", "path", "path_or_buf"), "pass the path as the first argument"),
     "usecols": "call .select('a', 'b') on the result",
     "nrows": "call .head(n) on the result",
-    "filters": "call .filter(mr.col('a') > 1) on the result, which the scan applies",
+    "filters": "call .filter(mr.col('a') > 1) on the result; the filter is pushed down into the scan",
     "index_col": "rows have no index: remove it, and use the column",
     "include_file_paths": "it is not supported: read each file, add its name with mr.lit(), and call union()",
     "encoding_errors": "write errors='replace'",
@@ -75,7 +75,7 @@ _CSV_REMEDIES = {
     "inferSchema": "remove it, because types are inferred",
     "multiLine": "remove it: quoted values may span lines",
     "quotechar": 'write quote="\'"',
-    "quoting": "write quote='' if quotes are text",
+    "quoting": "write quote='' to read quotes as ordinary characters",
     "escapechar": "write escape=",
     **dict.fromkeys(("skipinitialspace", "ignoreLeadingWhiteSpace"), "write skip_spaces=True"),
     "truncate_ragged_lines": f"write fill=True for short rows; for long ones, {_SKIP}",
@@ -132,7 +132,9 @@ def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any
     for old, new in _RENAMED.items():
         if old in options and new in supported:
             if new in options:
-                raise UsageError(f"{name}() got both {old}= and {new}=, which are the same: remove one")
+                raise UsageError(
+                    f"{name}() got both {old}= and {new}=, which are two names for the same option: remove one"
+                )
             options[new] = _value_of(old, options.pop(old))
     read = explains_calls(**{**_REMEDIES, **_BY_READER[name]})(reader)
     rows = _read_csv(read, arguments, options, **csv_options) if is_csv else read(*arguments, **options)
@@ -148,7 +150,7 @@ def types_translated(types: Any) -> dict[str, str]:
     if hasattr(types, "names") and hasattr(types, "types"):  # a schema of pyarrow
         types = dict(zip(types.names, types.types, strict=True))
     if not isinstance(types, Mapping):
-        raise UsageError(f"types and schema need types by column, such as {{'id': int}}, got {types!r}")
+        raise UsageError(f"types and schema must map column names to types, such as {{'id': int}}, got {types!r}")
     return {name: _type_of(kind) for name, kind in types.items()}
 
 

@@ -34,9 +34,11 @@ def delimited_records(
         try:
             delimiter = delimiter.encode("utf-8" if encoding is None or is_signed(encoding) else encoding)
         except UnicodeEncodeError as error:
-            raise UsageError(f"delimiter={delimiter!r} is not in {error.encoding}: pass it as bytes") from None
+            raise UsageError(
+                f"delimiter={delimiter!r} cannot be encoded in {error.encoding}: pass it as bytes"
+            ) from None
     if not isinstance(delimiter, bytes) or not 0 < len(delimiter) <= DELIMITER_BYTES_MAX:
-        remedy = "such as '\\n\\n'; mr.read_whole_files() does not divide files"
+        remedy = "such as '\\n\\n'; to read each file as one record, use mr.read_whole_files()"
         raise UsageError(f"delimiter={delimiter!r:.80}: write text of 1 to {DELIMITER_BYTES_MAX:,} bytes, {remedy}")
     # If the only LF is the delimiter's first byte, it already matches in a file with CR LF line ends.
     takes_crlf = bool(crlf) and b"\n" in delimiter[1:] and b"\r" not in delimiter

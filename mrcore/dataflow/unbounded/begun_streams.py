@@ -90,8 +90,9 @@ def _aggregating_keys(sink: Sink, state: bytes) -> Sink:
     if rows == end.input:
         return sink
     note(
-        f"{shown(state)}: aggregates such as mr.max('v') read a computed key of that name, as in the release that "
-        "began the stream: to read the column of the rows, use a new state and a new output"
+        f"{shown(state)}: if a computed group key and an input column are both named 'v', aggregates such as "
+        "mr.max('v') still read the key, as in the mrcore release that started this stream: to read the input "
+        "column, use a new state and a new output"
     )
     if isinstance(end, Write) and end.columns == columns_of(end.input):
         end = replace(end, columns=columns_of(rows) or ())
@@ -217,8 +218,8 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, identity: Identity,
         plan_stream([sink.end for sink in rewritten])
         note(
             f"{shown(state)}: the stream keeps its original columns, although a new stream would read {changed!r} "
-            "differently, and notes about columns apply only to a new stream: to start one, use a new state and a new "
-            "output"
+            "differently. Any other notes about columns apply only to a new stream. To start a new stream, use a "
+            "new state and a new output"
         )
         return rewritten
     return sinks
@@ -230,13 +231,16 @@ def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, identity: Ident
         return sinks
     unrounded = [sink._replace(end=with_unrounded_literals(sink.end)) for sink in sinks]
     if any(new.end.input != old.end.input for new, old in zip(unrounded, sinks, strict=True)):
-        note(f"{shown(state)}: the stream still compares float32 with unrounded literals: a new state would round them")
+        note(
+            f"{shown(state)}: the stream still compares float32 with unrounded literals, because an older mrcore "
+            "started it: to round the literals to float32 first, use a new state"
+        )
         sinks = unrounded
     rewritten = [sink._replace(end=with_begun_comparisons(sink.end, identity.steps)) for sink in sinks]
     if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):
         return sinks
     note(
-        f"{shown(state)}: the stream compares times as text, as the release that began it did: to compare them as "
+        f"{shown(state)}: the stream compares times as text, because an older mrcore started it: to compare them as "
         "times, use a new state and a new output"
     )
     return rewritten
@@ -256,8 +260,9 @@ def _with_begun_expressions(
     if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):
         return sinks
     note(
-        f"{shown(state)}: the stream keeps the expressions of the release that began it, without units of durations, "
-        "ranges of casts or nested types after map_batches(): to get these, use a new state and a new output"
+        f"{shown(state)}: the stream keeps the expressions of the older mrcore release that started it, so durations "
+        "have no units, casts have no range checks, and map_batches() loses nested types: to get these features, "
+        "use a new state and a new output"
     )
     return rewritten
 
@@ -265,8 +270,9 @@ def _with_begun_expressions(
 def _with_begun_sessions(sinks: Sequence[Sink], state: bytes, identity: Identity) -> list[Sink]:
     """Rewrites the sinks so that sessions close as they did in the release that started the stream."""
     note(
-        f"{shown(state)}: the stream keeps the sessions of the release that began it, where a row exactly one gap "
-        "after the last may start a new session: to merge such sessions, use a new state and a new output"
+        f"{shown(state)}: the stream keeps the session rule of the older mrcore release that started it, so a row "
+        "exactly one gap after the previous row may start a new session: to merge such sessions, use a new state "
+        "and a new output"
     )
     return [
         sink._replace(end=replace(sink.end, input=with_close_delay(sink.end.input, identity.close_delay)))

@@ -93,10 +93,16 @@ class View(NamedTuple):
     def _check_folder(self, key: tuple[str, ...], names: list[str]) -> None:
         """Checks the restrictions on a view on disk: it has no retention, and windowed rows are keyed by window."""
         if self.keep is not None:
-            raise UsageError(f"View({self.name!r}) with at= and keep=: a view on disk keeps all windows: remove one")
+            raise UsageError(
+                f"View({self.name!r}) cannot have both at= and keep=, because a view on disk keeps all windows: "
+                "remove one"
+            )
         # Only a view in memory can keep the latest window's row per key.
         if BOUNDS[1] in names and not {*key} & {*BOUNDS}:
-            raise UsageError(f"View({self.name!r}) of windows with at=: include {BOUNDS[0]} in key=, or remove key=")
+            raise UsageError(
+                f"View({self.name!r}) stores windows on disk (at=), so its key must identify the window: include "
+                f"{BOUNDS[0]} in key=, or remove key="
+            )
 
 
 def checked_key(caller: str, plan: Node, key: str | Sequence[str]) -> tuple[str, ...]:

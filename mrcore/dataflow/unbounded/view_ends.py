@@ -76,8 +76,8 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
     link = view.now().version.current.stream
     if link is None or os.fsencode(link.state) != state:
         raise UsageError(
-            f"the view has {'no' if link is None else 'another'} stream: {shown(folder)}: write it with "
-            "upto(stream.cut()).write_view(), or omit the stream"
+            f"the view is linked to {'no' if link is None else 'another'} stream: {shown(folder)}: write the view "
+            "with upto(stream.cut()).write_view(), or omit the stream"
         )
     return view
 

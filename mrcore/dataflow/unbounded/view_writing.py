@@ -38,8 +38,8 @@ if TYPE_CHECKING:
     from mrcore.views.form import Form
 
 _SAME_STEPS = (
-    "only native counts, and groups of count, sum, mean, min, max, var, std, corr and top_k, can be merged with a "
-    "different history: call upto() on the stream's own dataset"
+    "they may differ only for native counts and for groups with count, sum, mean, min, max, var, std, corr or "
+    "top_k: call upto() on the stream's own dataset"
 )
 
 
@@ -52,7 +52,10 @@ def write_view(
     options = options_of(executor)
     cuts = [Cut.decode(encoded) for encoded in view_forms.cuts_of(plan)]
     if len(cuts) > 1:
-        raise UsageError("write_view() got input up to several cuts, but a view has one stream: use one cut")
+        raise UsageError(
+            "the inputs of write_view() use different results of stream.cut(), but a view follows one stream: pass "
+            "the same cut to every upto()"
+        )
     stream = _stream_of(cuts[0], name, folder) if cuts and cuts[0].stream else None
     watermark = TIME_MAX
     if stream is None:
@@ -99,7 +102,10 @@ def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
     named = [view for view in views if name in (None, view[1].name)]
     candidates = [view for view in named if os.fsencode(view[1].view) == folder] or named
     if not views:
-        raise UsageError("the cut's stream has counted words since mrcore 0.8: start one with a new state")
+        raise UsageError(
+            "the stream given to upto() is a word count that mrcore 0.8 started, which write_view() does not "
+            "support: restart the stream with a new state"
+        )
     if len(candidates) != 1:
         problem = "the cut's stream has several views" if candidates else f"the cut's stream has no view {name!r}"
         raise UsageError(f"{problem}: write name= with one of {', '.join([repr(notes.name) for _, notes in views])}")
@@ -111,14 +117,14 @@ def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batc
     """Plans the batch job of a view that has no stream."""
     columns = checked_key("write_view()", plan, key)
     if columns_of(plan) is not None and not columns and not view_forms.has_groups(plan):
-        raise UsageError("write_view() of ungrouped rows: give the key columns with key=")
+        raise UsageError("write_view() cannot infer a key for ungrouped rows: give the key columns with key=")
     added = view_forms.added_batch(plan, options, natively=True) if columns == view_forms.key_of(plan) else None
     return added or view_forms.newest_batch(plan, columns, options)
 
 
 def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
     """Plans the batch job of a view that has a stream. Raises if their results cannot be merged exactly."""
-    problem = f"a batch part cannot be merged exactly with the stream of {notes.name!r}"
+    problem = f"the batch job's result cannot be merged exactly with the stream of {notes.name!r}"
     if notes.refusal:
         raise UsageError(f"{problem}: {notes.refusal}")
     if (identity := read_begun(os.fsencode(notes.state))) is not None:
@@ -128,7 +134,7 @@ def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None
     batch = batch or view_forms.newest_batch(plan, checked_key("write_view()", plan, ()), options)
     if batch.form != notes.form:
-        difference = f"it has {_shown(batch.form)}, and the stream {_shown(notes.form)}"
+        difference = f"the batch job has {_shown(batch.form)}, but the stream has {_shown(notes.form)}"
         raise UsageError(f"{problem}: {difference}: use the same aggregates in both, on columns of the same types")
     return batch
 
@@ -136,7 +142,7 @@ def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
 def _shown(form: Form) -> str:
     """Describes the columns and aggregate states of a view, for an error message."""
     if form.kind == "counts":
-        return "counts of words" + (f" from {form.least} on" if form.least > 1 else "")
+        return "counts of words" + (f" that occur at least {form.least} times" if form.least > 1 else "")
     columns = ", ".join([f"{name} {kind}" for name, kind in form.columns])
     states = ", ".join([f"{kind} of {operand}" for kind, operand, _ in form.states if kind not in ("rows", "nulls")])
     return f"{form.kind} ({columns}{'; ' if states else ''}{states})" if columns else "pairs from Python functions"
@@ -156,7 +162,7 @@ def _write(version: NewVersion, batch: Batch, result: JobResult, watermark: int)
     key_count = version.write(form, sorter.records())
     if key_count < sorter.taken:
         raise UsageError(
-            f"write_view() got {sorter.taken:,} elements with {key_count:,} keys: keys must be unique: group them "
-            "first, or add columns to key="
+            f"write_view() got {sorter.taken:,} elements but only {key_count:,} distinct keys: keys must be unique: "
+            "group the elements first, or add columns to key="
         )
     return key_count

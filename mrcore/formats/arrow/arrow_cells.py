@@ -261,7 +261,7 @@ def _assembled(kind: Any, parts: Iterator[tuple[Any, ...]]) -> Any:
         return arrow.nulls(length)
     children = [_assembled(kind.field(index).type, parts) for index in range(kind.num_fields)]
     if arrow.types.is_map(kind) and (children[0].null_count or children[0].field(0).null_count):  # Arrow would abort
-        raise CorruptionError("a map of an intermediate file is damaged: run the job again")
+        raise CorruptionError("a map value in an intermediate file is damaged: run the job again")
     arrow_buffers = [None if data is None else arrow.py_buffer(data) for data in buffers[: kind.num_buffers]]
     return arrow.Array.from_buffers(kind, length, arrow_buffers, nulls, children=children or None)
 

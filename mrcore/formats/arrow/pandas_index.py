@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 KEY = b"pandas"
 _UNNAMED = b'"index_columns": [{"kind": "range", "name": null'
 _UNNAMED_RANGE = rb'"kind": "range", "name": null, "start": (-?\d+), "stop": (-?\d+), "step": (-?\d+)'
-_LEFT_OUT = Kind("", "an index of pandas without a name is left out", "to keep it, write the file after reset_index()")
+_LEFT_OUT = Kind("", "an unnamed pandas index is left out", "to keep it, write the file after reset_index()")
 _PERIODS = Kind(
     "",
-    "periods of pandas are read as they are stored, as ints that count from 1970",
+    "pandas periods are read as they are stored, as ints that count from 1970",
     "to get dates, write the file after to_timestamp()",
 )
 _IF_TAKEN = "__index_level_0__"  # pandas' name for an index that is named like a column

@@ -76,7 +76,7 @@ def stored_array(array: Any, target_type: Any) -> Any:
     try:
         return cells_of(array, layout, checks_values=False)
     except OverflowError:
-        raise arrow.ArrowCapacityError("a value has 2 GiB or more") from None
+        raise arrow.ArrowCapacityError("a value is too large for Arrow: it must be smaller than 2 GiB") from None
 
 
 def _array_of_stored(array: Any, target_type: Any) -> Any:

@@ -378,7 +378,10 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
         return quoted
     if not strict.faults and bare.rows > strict.rows > 0:
         if b"\t" not in text.head:
-            note(f"{shown(text.path)}: a quoted value spans several lines: if quotes are text, write --quote ''")
+            note(
+                f"{shown(text.path)}: a quoted value spans several lines: to read quotes as ordinary characters, "
+                "write --quote ''"
+            )
             return quoted
         if _are_lines_of_values(text.head[header.end if header else 0 :], strict.rows, bare.rows):
             return quoted

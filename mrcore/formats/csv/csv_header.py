@@ -133,7 +133,7 @@ def read_header(fd: int, path: bytes, form: Csv, *, may_grow: bool = False) -> H
         if len(head) < size:
             return Header((), 0)
         if size >= HEADER_BYTES_MAX:
-            raise BadRecordError(f"no header in the first {size >> 20} MiB: {shown(path)}: is it CSV?")
+            raise BadRecordError(f"no header in the first {size >> 20} MiB: {shown(path)}: check that the file is CSV")
         size *= 4
 
 

@@ -186,7 +186,7 @@ class Sample:
         """Explains what parsing a column as floats would lose, or returns an empty string if nothing that matters."""
         for text, kind in values.items():
             if kind & IS_CODE and kind & IS_FLOAT and not text.lstrip().startswith("+"):
-                return f"{text} may be a code"
+                return f"{text} may be a code rather than a number"
         if not bits & (IS_LONG | IS_PADDED):
             return ""
         # The examples come last, because the order of the rows matters for versions.

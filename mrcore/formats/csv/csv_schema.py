@@ -163,8 +163,9 @@ def _decisions(detection: Detection, options: CsvOptions, separators: Separators
     if form.row_names:
         yield (
             "the rows have one more field than the header, so their first field is read as a column of row names, "
-            "which is called '': if another name is missing, name all columns, as in --skip-lines 1 --header a,b,c. "
-            "If values have delimiters without quotes, --no-detect refuses their rows"
+            "which is called ''. If the header lacks a different name instead, name all columns, as in --skip-lines "
+            "1 --header a,b,c. If the extra field comes from an unquoted delimiter in a value, --no-detect rejects "
+            "such rows"
         )
     if detection.layout.is_row:
         yield (
@@ -186,15 +187,18 @@ def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
     if layout.resembles_rows and options.header is None:
         yield (
             f"the first line is read as the header, although it looks like a row of data: {_shown_header(detection)}: "
-            "if it is one, write --no-header (header=False), or name the columns with --header a,b"
+            "if it is data, write --no-header (header=False), or name the columns with --header a,b"
         )
     if layout.second_header and options.header in (None, True) and options.skip_lines is None:
         lines = detection.first_line + layout.second_header
-        yield f"line {lines + 1} looks like a header, and is read as a row: if it is one, write --skip-lines {lines}"
+        yield (
+            f"line {lines + 1} looks like a header, but is read as a row: if it is the header, write --skip-lines "
+            f"{lines}"
+        )
     if layout.hash_line and options.comment is None:
         yield (
-            f"a line that may be a comment is kept, because it has all fields: {layout.hash_line[:60]!r}: --comment "
-            "'#' drops it"
+            "a line that may be a comment is kept, because it has as many fields as a row: "
+            f"{layout.hash_line[:60]!r}: --comment '#' drops it"
         )
     if options.skip_spaces is None and not form.skip_spaces and (spaced := _spaced_row(text, form)):
         yield f"spaces after a delimiter are part of the values: {spaced[:60]!r}: --skip-spaces drops them"
@@ -325,7 +329,9 @@ def _first_files(inputs: Sequence[Input], form: Csv) -> dict[str, bytes]:
                 for name in read_header(text.fd, source.path, form).names:
                     first_files[name] = min(first_files.get(name, source.path), source.path)
             if len(first_files) > COLUMNS_MAX:
-                raise InputError(f"too many columns: the files have over {COLUMNS_MAX:,}: name some with --schema")
+                raise InputError(
+                    f"too many columns: the files have over {COLUMNS_MAX:,}: list the columns you need with --schema"
+                )
     return first_files
 
 
@@ -438,7 +444,9 @@ def _check_first_lines(text: Text, header: Header, form: Csv) -> None:
 def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
     """Returns a header's names, with notes on duplicates and invalid UTF-8. Raises ``InputError`` for too many."""
     if len(header.names) > COLUMNS_MAX:
-        raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
+        raise InputError(
+            f"too many columns: {shown(path)}: the file has {len(header.names):,}, and the limit is {COLUMNS_MAX:,}"
+        )
     if header.renamed:
         names = ", ".join(header.renamed[:6])
         note(f"{shown(path)}: duplicate names are numbered: {names}: --skip-lines 1 --header a,b,c renames them")

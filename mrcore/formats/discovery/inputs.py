@@ -183,7 +183,9 @@ def find_inputs(paths: Iterable[bytes | str], *, raw: bool = False, look: bool =
     """
     if messages_of(paths) is not None:
         names = ", ".join(map(shown, paths))
-        raise InputError(f"this operation needs files, and not messages: {names}: write the rows to files first")
+        raise InputError(
+            f"this operation needs files, and cannot read from a message source: {names}: write the rows to files first"
+        )
     if isinstance(paths, Operands):
         return _find_operands(paths, raw=raw)
     options = options_of(paths)
@@ -233,7 +235,10 @@ def _remedy_for_missing(path: bytes) -> str | None:
     if b"," in path and all(map(os.path.lexists, path.split(b","))):
         return "commas do not separate paths: pass each on its own, in Python as a list"
     if b" " in path and b"/" not in path and not os.path.splitext(path)[1][1:].isalnum():
-        return "inputs are paths; for lines in Python, write mr.from_items(lines), then .map_reduce(Job) for a class"
+        return (
+            "inputs must be paths; to process a Python list of lines, write mr.from_items(lines), then "
+            ".map_reduce(Job) to run a job class"
+        )
     return None
 
 

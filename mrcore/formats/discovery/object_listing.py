@@ -335,8 +335,11 @@ def _check_keys(objects: Iterable[StoredObject]) -> None:
     """Raises ``InputError`` for a key that is not a normal path, which proxies and servers could resolve wrongly."""
     for entry in objects:
         if re.search(_ODD_KEY, "/" + split_url(entry.url)[1]):
-            problem = f"unsupported key, with //, . or .. or a control character: {shown(entry.url)}"
-            raise InputError(f"{problem}: rename it, or choose a prefix or a pattern without it")
+            problem = (
+                "unsupported key, which contains '//', a '.' or '..' component, or a control character: "
+                f"{shown(entry.url)}"
+            )
+            raise InputError(f"{problem}: rename the object, or choose a prefix or a pattern that excludes it")
 
 
 def _may_be_object(url: str) -> bool:

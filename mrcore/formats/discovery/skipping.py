@@ -203,7 +203,9 @@ class Skipping:
     def tell_uncommitted(self) -> None:
         """Prints notes on the uncommitted files that were skipped or read. A stream prints its note only once."""
         if self._uncommitted:
-            self._paths.tell(f"skipped {_UNCOMMITTED}: {some_of(self._uncommitted)}: to read them, name them")
+            self._paths.tell(
+                f"skipped {_UNCOMMITTED}: {some_of(self._uncommitted)}: to read them, pass their paths explicitly"
+            )
         prefix = f"reading {_UNCOMMITTED}"
         if self._uncommitted_but_read and not any(text.startswith(prefix) for text in self._paths.told):
             remedy = "only a batch job that is given their directory, or a quoted pattern, skips them"

@@ -346,7 +346,7 @@ class _Sample:
             kinds = " and ".join([name for bits, name in _NAMES.items() if bits & kinds_by_name[mixed[0]]])
             if text := self._texts.get(mixed[0]):
                 kinds += f" (such as {text!r})"
-            more = f"; so are {len(mixed) - 1:,} more, such as {mixed[1]!r}" if mixed[1:] else ""
+            more = f"; the same applies to {len(mixed) - 1:,} more, such as {mixed[1]!r}" if mixed[1:] else ""
             notes.append(
                 f"key {mixed[0]!r} has {kinds}, so it is read as type json, which keeps each value as it is{more}. "
                 "--type or types= states another type"

@@ -16,5 +16,8 @@ def report_truncated(name: str, path: bytes, *, is_int96: bool = False) -> None:
     if is_int96:
         report(Kind("times_cut", f"nanoseconds of INT96 column {name!r} are truncated"), 0, shown(path))
     else:
-        advice = "only Parquet and Arrow output keeps them, unless rows pass through a function or are grouped"
+        advice = (
+            "nanoseconds are kept only in Parquet and Arrow output, and only if the rows are not grouped or passed "
+            "to a function"
+        )
         report(Kind("times_cut", f"nanoseconds of column {name!r} are truncated", advice), 0, shown(path))

@@ -84,7 +84,7 @@ def reading_format(form: str, kind: str) -> str:
         raise UsageError(f"invalid time format: {form!r}: {_REMEDY}")
     for name in names:
         if name not in _READ:
-            raise UsageError(f"the format {form!r} has %{name}, which can only be written: {_REMEDY}")
+            raise UsageError(f"the format {form!r} has %{name}, which can format times but not parse them: {_REMEDY}")
         if names.count(name) > 1:
             raise UsageError(f"the format {form!r} has %{name} twice: %m is the month, and %M the minute")
     if ("I" in names) != bool({"p", "P"} & {*names}):

@@ -211,11 +211,12 @@ class TimeSample:
         """
         text = self.shown[-1]
         if self.orders:
-            return f"column {name!r} has dates such as {text!r}, whose order is ambiguous: write " + choice_of_orders(
-                text, self.orders, option
+            return (
+                f"column {name!r} has dates such as {text!r}, whose day and month order is ambiguous: write "
+                + choice_of_orders(text, self.orders, option)
             )
         orders = dict.fromkeys([*orders_of(self.shown[-2]), *orders_of(text)])
         return (
             f"column {name!r} has dates in different orders, such as {self.shown[-2]!r} and {text!r}: write "
-            f"{choice_of_orders(text, orders, option)}; the others are then invalid"
+            f"{choice_of_orders(text, orders, option)}; dates in any other order are then invalid"
         )

@@ -42,9 +42,10 @@ def check_encoding(name: object) -> None:
     codec = codec_name(name)
     if codec not in _PLAIN and not is_signed(codec) and not _ends_lines_in_0a(codec):
         raise UsageError(
-            f"cannot use an encoding whose lines do not all end in the byte 0A: {name!r}: lines are split there "
-            "before they are decoded: convert the text to UTF-8 first, as iconv does; UTF-16 and UTF-32 with a byte "
-            "order mark are converted as they are read, so write encoding='utf-8' for these"
+            f"cannot use an encoding whose lines do not all end in the byte 0A: {name!r}: mrcore splits lines at "
+            "that byte before decoding them. Convert the text to UTF-8 first, for example with iconv. UTF-16 and "
+            "UTF-32 files with a byte order mark are converted automatically, so write encoding='utf-8' for those "
+            "files"
         )
 
 

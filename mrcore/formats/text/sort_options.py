@@ -56,7 +56,7 @@ def line_order(
             "remove the keys, the separator and NUL termination, and give record keys such as 0:10"
         )
     if record_keys and not record_size:
-        raise UsageError(f"record key {record_keys[0]!r} needs a record size: give the bytes in each record")
+        raise UsageError(f"record key {record_keys[0]!r} needs a record size: give the number of bytes in each record")
     parsed = [_parse_key(text) for text in keys] + [_parse_record_key(text, record_size) for text in record_keys]
     if not parsed and letters.strip("r"):
         parsed = [(SortKey(), "", "")]
@@ -140,7 +140,7 @@ def _parse_record_key(text: str, record_size: int) -> tuple[SortKey, str, str]:
     end = int(match[1]) + int(match[2])
     if end > record_size:
         raise UsageError(
-            f"record key {text!r} ends at byte {end}, but a record has {record_size}: "
+            f"record key {text!r} ends at byte {end}, but a record has {record_size} bytes: "
             "write OFFSET:LENGTH, with offsets from 0"
         )
     return SortKey(1, offset + 1, 1, end), match[3], ""

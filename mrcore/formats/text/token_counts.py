@@ -18,10 +18,10 @@ def _tokenizer_class() -> Any:
     try:
         import tokenizers
     except ImportError as error:
-        raise UsageError(f"tokens need the library tokenizers: {install_advice('tokens')} ({error})") from error
+        raise UsageError(f"tokenizing needs the library 'tokenizers': {install_advice('tokens')} ({error})") from error
     if tokenizers.__version__.startswith("0."):
         remedy = install_advice("tokens")
-        raise UsageError(f"tokens need tokenizers 1.0 or later, not {tokenizers.__version__}: {remedy}")
+        raise UsageError(f"tokenizing needs tokenizers 1.0 or later, not {tokenizers.__version__}: {remedy}")
     return tokenizers.Tokenizer
 
 
@@ -29,7 +29,8 @@ def tokenizer_name(tokenizer: object) -> str:
     """Resolves a tokenizer file or directory to the absolute path of its JSON. Returns a model name unchanged."""
     if not isinstance(tokenizer, str | os.PathLike) or not (name := os.fsdecode(tokenizer)):
         raise UsageError(
-            f"a tokenizer is a tokenizer.json or a name such as 'openai-community/gpt2', got {tokenizer!r}"
+            "the tokenizer must be the path of a tokenizer.json or a model name such as 'openai-community/gpt2', "
+            f"got {tokenizer!r}"
         )
     name = os.path.join(name, "tokenizer.json") if os.path.isdir(name) else name
     return os.path.abspath(name) if os.path.exists(name) or name.endswith(".json") else name
@@ -52,7 +53,9 @@ def compiled_tokenizer(definition: bytes) -> Any:
     try:
         return _tokenizer_class().from_str(definition.decode()).compile()
     except ValueError as error:
-        raise InputError(f"cannot use the tokenizer: {error}: upgrade tokenizers, or name another") from error
+        raise InputError(
+            f"cannot use the tokenizer: {error}: upgrade tokenizers, or choose another tokenizer"
+        ) from error
 
 
 @functools.lru_cache(maxsize=1)

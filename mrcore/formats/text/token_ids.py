@@ -76,7 +76,7 @@ def _vocabulary(name: str, state: object) -> Vocabulary:
         ids = msgspec.convert(_ids_in(msgspec.json.decode(definition)), dict[str, _Id])
     except (AttributeError, KeyError, TypeError, ValueError, msgspec.ValidationError) as error:
         problem = f"cannot use the tokenizer: {shown(name)}: its vocabulary is damaged ({shown(str(error))})"
-        raise InputError(f"{problem}: download it again, or name another") from error
+        raise InputError(f"{problem}: download it again, or choose another tokenizer") from error
     return Vocabulary(definition, digest_of(definition), ids)
 
 
@@ -107,7 +107,9 @@ def configured_token(name: str, key: str) -> str | None:
 
             token = json.load(file).get(key)
     except (OSError, ValueError, AttributeError) as error:
-        raise InputError(f"cannot read: {shown(path)}: {error}: fix it, or name the token with --eos (eos=)") from error
+        raise InputError(
+            f"cannot read: {shown(path)}: {error}: fix the file, or name the end-of-text token with --eos (eos=)"
+        ) from error
     token = token.get("content") if isinstance(token, dict) else token
     return token if isinstance(token, str) else None
 
