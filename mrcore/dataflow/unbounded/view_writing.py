@@ -107,7 +107,7 @@ def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
             "support: restart the stream with a new state"
         )
     if len(candidates) != 1:
-        problem = "the cut's stream has several views" if candidates else f"the cut's stream has no view {name!r}"
+        problem = "the stream given to upto() has " + ("several views" if candidates else f"no view {name!r}")
         raise UsageError(f"{problem}: write name= with one of {', '.join([repr(notes.name) for _, notes in views])}")
     files = tuple([(os.fsdecode(file.path), file.offset) for file in cut.files])
     return Joined(*candidates[0], CutNote(cut.epoch, files))
