@@ -18,7 +18,7 @@ def check_new(scan: Scan, step: Step) -> None:
     """Raises ``InputError`` if a document of the batch already has a column that ``step`` adds."""
     for name, _ in step.new_columns:
         if any(scan.batch.column(scan.names.index(name))):
-            remedy = "name another with --column (column=)"
+            remedy = "choose another name with --column (column=)"
             raise InputError(f"column {name!r} exists already: {shown(scan.span.path)}: {remedy}")
 
 

@@ -106,7 +106,9 @@ def block_step(domains: object, urls: object, url_field: object) -> Block:
         InputError: a list cannot be read.
     """
     if domains is None and urls is None:
-        raise UsageError("block needs a list: name a file with --domains (domains=) or --urls (urls=)")
+        raise UsageError(
+            "block needs a list of domains or URLs: name a file with --domains (domains=) or --urls (urls=)"
+        )
     domain_list = None if domains is None else EntryList("domains", domains)
     url_list = None if urls is None else EntryList("urls", urls)
     digest = xxh3_128()
@@ -147,7 +149,7 @@ def sorted_hashes(step: Block) -> memoryview:
                 else:
                     hashes.extend([xxh3_64_intdigest(key, seed) for key in _keys_in(entry, seed, path, line_number)])
     if digest.hexdigest() != step.digest:
-        raise InputError("a list has changed since block() was called: call it again")
+        raise InputError("a blocklist has changed since block() was called: call it again")
     if not hashes:
         note("block: the lists have no entry, so nothing is removed")
     if len(hashes) < 1 << 16:
@@ -168,14 +170,14 @@ def _keys_in(line: bytes, seed: int, path: bytes, line_number: int) -> list[byte
         if len(words) == 1 and _DOMAIN.fullmatch(host):
             return [key]
         problem = "not a URL"
-        remedy = "write one in each line and without blanks, such as example.com/page"
+        remedy = "write one URL per line, without spaces, such as example.com/page"
     else:
         names = words[1:] if len(words) > 1 and words[0] in _HOSTS_FILE_ADDRESSES else [b" ".join(words)]
         domains = [_normal_host(name.removeprefix(b"*.").removeprefix(b".")) for name in names]
         if all(map(_DOMAIN.fullmatch, domains)):
             return domains
         problem = "not a domain"
-        remedy = "write one in each line, such as example.com, and put URLs into --urls (urls=)"
+        remedy = "write one domain per line, such as example.com, and put URLs into --urls (urls=)"
     location = f"{shown(path)}, line {line_number}: " if path else ""
     raise InputError(f"{problem}: {location}{shown(line[:80])}: {remedy}")
 

@@ -31,18 +31,24 @@ def _check_mark(job: CorpusJob) -> None:
     elif isinstance(job.form, TextLines):
         cause = "lines of text have no columns"
     elif any(isinstance(step, steps.Mask) for step in job.filters):
-        cause = "marked records keep their texts, with all addresses"
+        cause = "marked records keep their original texts, so no address would be masked"
     elif any(isinstance(step, steps.Rewrite) for step in job.filters):
-        cause = "marked records keep their old texts"
+        cause = "marked records keep their old texts, so rewrite() would have no effect"
     else:
         return
-    raise UsageError(f"cannot add the mark {job.mark!r}, because {cause}: omit it, and see _removed.jsonl")
+    raise UsageError(
+        f"cannot mark rejected records in column {job.mark!r}, because {cause}: omit the mark option, and find the "
+        "rejected records in _removed.jsonl"
+    )
 
 
 def _check_output(job: CorpusJob, end: steps.Write) -> None:
     """Raises UsageError if the output options do not fit the job's steps or input format."""
     if end.reducers is not None and job.shuffle is None:
-        raise UsageError("there is an output file for each input file: omit reducers=, or call shuffle() last")
+        raise UsageError(
+            "reducers= has no effect without shuffle(), because there is an output file for each input file: omit "
+            "reducers=, or call shuffle() last"
+        )
     if end.has_report_folder and not job.has_reports:
         raise UsageError("a shuffle alone removes nothing, and has no reports: omit report=")
     if end.html and not (end.writes_reports and job.has_reports):
@@ -59,10 +65,13 @@ def _check_output(job: CorpusJob, end: steps.Write) -> None:
     if output_format not in ("", input_format.name) and (
         output_format in COLUMNAR or not isinstance(job.form, TextLines)
     ):
-        problem = f"the records stay {input_format.title}, but the output is named as {output_format}"
-        raise UsageError(f"{problem}: rename it, and convert it afterwards with mrcore convert")
+        problem = f"the output keeps the input's format, {input_format.title}, but its name implies {output_format}"
+        raise UsageError(f"{problem}: rename the output, and convert it afterwards with mrcore convert")
     if end.compression and isinstance(job.form, Columnar):
-        raise UsageError(f"columnar files keep their own compression, and cannot be {end.compression}: omit it")
+        raise UsageError(
+            f"columnar files keep their own compression, and cannot be compressed with {end.compression}: omit the "
+            "compression"
+        )
 
 
 def _check_rewrites(job: CorpusJob) -> None:
@@ -109,7 +118,7 @@ def _check_new_columns(job: CorpusJob) -> None:
                 raise UsageError(f"{step.name}() adds the column {name!r}, as another step does: name another column")
             used_names.add(name)
         if isinstance(step, steps.Classify) and step.label and step.column and step.column == job.partition_by:
-            remedy = "omit --label (label=), so that each gets its best label"
+            remedy = "omit --label (label=), so that each document gets its best label"
             raise UsageError(f"all documents get the label {step.label!r}, so there would be one partition: {remedy}")
         is_used = any(name in (job.end.by, job.partition_by) for name, _ in step.new_columns)
         if step.new_columns and isinstance(job.form, TextLines) and not is_used:

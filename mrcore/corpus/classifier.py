@@ -63,7 +63,7 @@ def classify_step(
     else:
         requested_labels = list(keep)
     if keep is not None and not requested_labels:
-        raise UsageError("keep names no label: write some, such as en,de, or omit it")
+        raise UsageError("keep names no label: list the labels to keep, such as en,de, or omit keep")
     column = name_of("column", column, is_optional=True)
     if not column and not requested_labels and min_probability is None:  # else the step would have no effect
         column = DEFAULT_COLUMN
@@ -84,7 +84,7 @@ def classify_step(
 def _located(model: object) -> tuple[str, str]:
     """Returns a model's name for reports and its absolute path, downloading it from the Hub if needed."""
     if not isinstance(model, str | bytes | os.PathLike) or not (name := os.fsdecode(model)):
-        raise UsageError(f"a model is a fastText file or a name on the Hugging Face Hub, got {model!r}")
+        raise UsageError(f"the model must be a fastText file or a name on the Hugging Face Hub, got {model!r}")
     if is_url(name):
         raise UsageError("a model cannot be read from a URL: download it, or name its repository as OWNER/NAME")
     if os.path.isfile(name):

@@ -79,7 +79,10 @@ def note_doubtful_files(kind: str, files: CorpusFiles) -> None:
     counts = collections.Counter(itertools.chain.from_iterable(files.ids))
     for name, count in counts.most_common(1):
         if count > 1:
-            note(f"{count:,} files have the id {shown(name)}: name a folder above them all, so that their ids differ")
+            note(
+                f"{count:,} files have the id {shown(name)}: pass their common parent directory as the input, so "
+                "that their ids differ"
+            )
 
 
 def _grouped(files: CorpusFiles, form: RowForm) -> CorpusFiles:

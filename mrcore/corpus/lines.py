@@ -72,7 +72,10 @@ class LineReader:
         # The buffer holds ``buffered`` bytes, starting at file offset ``base``.
         while base < span.stop:
             if buffered >= LINE_MAX:
-                raise InputError(f"a document of 1 GiB or more: {shown(span.path)}, byte {base}: divide or remove it")
+                raise InputError(
+                    f"a document is too large (1 GiB or more): {shown(span.path)}, byte {base}: split or remove the "
+                    "document"
+                )
             target_size = min(buffered + max(WINDOW, buffered // 2), span.size - base, LINE_MAX)
             raw.reserve(target_size + 1, buffered)
             if target_size > buffered:

@@ -30,7 +30,7 @@ def _replacement(option: str, replacement: object) -> str | None:
         return None
     if not isinstance(replacement, str) or not replacement.isprintable() or len(replacement.encode()) > REPLACEMENT_MAX:
         remedy = f"write a printable string of up to {REPLACEMENT_MAX} bytes, or None to keep these addresses"
-        raise UsageError(f"{option} cannot be replaced by {replacement!r}: {remedy}")
+        raise UsageError(f"invalid replacement for {option} addresses: {replacement!r}: {remedy}")
     return replacement
 
 

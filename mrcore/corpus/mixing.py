@@ -79,13 +79,13 @@ def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
     formats = sorted({file_format(form).title for form in forms})
     if len(formats) > 1:
         remedy = "convert them to one format with mrcore convert"
-        raise UsageError(f"the sources of a mix are {' and '.join(formats)}: {remedy}")
+        raise UsageError(f"the sources of a mix must have the same format, but are {' and '.join(formats)}: {remedy}")
     if not isinstance(end, Tokenize):
         if not step.tokenizer:
             raise UsageError("a mix counts tokens: name a tokenizer with --tokenizer (tokenizer=)")
         return step
     if step.digest not in ("", end.digest) or step.field != end.field:
-        raise UsageError("write_tokens() reuses the ids of mix(): give both the same tokenizer and field")
+        raise UsageError("write_tokens() reuses the token ids of mix(): give both the same tokenizer and field")
     return msgspec.structs.replace(step, tokenizer=end.tokenizer, digest=end.digest, tokenizer_bytes=end.reserved_bytes)
 
 

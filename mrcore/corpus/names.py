@@ -83,12 +83,14 @@ def check_distinct(names: Sequence[str], inputs: Sequence[Input]) -> None:
     for name, source in zip(names, inputs, strict=True):
         if os.fsencode(name.partition("/")[0]) in OUTPUT_EXTRAS:
             raise OutputExistsError(
-                f"mrcore uses the name of this input in its output: {shown(source.path)}: rename it"
+                "the name of this input is reserved for a file that mrcore writes to the output: "
+                f"{shown(source.path)}: rename the input"
             )
         while name:
             if owners.get(name, source) is not source:
                 raise OutputExistsError(
                     f"two inputs would both be written to {shown(name)}: {shown(source.path)} and "
-                    f"{shown(owners[name].path)}: name a directory above both or a quoted pattern, or rename one"
+                    f"{shown(owners[name].path)}: pass their common parent directory or a quoted pattern, or rename "
+                    "one input"
                 )
             name = os.path.dirname(name)

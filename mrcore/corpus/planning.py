@@ -327,7 +327,10 @@ def _where(node: nodes.Where, files: Files) -> steps.Where:
 def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
     """Checks a ``write_like()`` whose input must be materialized first: raises ``UsageError`` or prints a note."""
     if isinstance(source, nodes.Curate):
-        raise UsageError("after shuffle(), write_like() cannot tell which input a removal is from: call shuffle() last")
+        raise UsageError(
+            "after shuffle(), write_like() cannot determine which input a removed document came from: call "
+            "shuffle() last"
+        )
     if not any(isinstance(node, nodes.Curate) for node in chain):
         raise UsageError(
             "write_like() copies the records of JSON lines, text, Parquet or Arrow, so only where(), sample() and "

@@ -71,7 +71,8 @@ class Report:
         components.update(count=count, largest=max(0, largest - components["largest"]))
         if largest > COMPONENT_MAX and not is_checked:
             note(
-                f"one component has {largest:,} documents, which need not be similar: --clusters checked compares them"
+                f"one cluster of near-duplicates has {largest:,} documents, which need not all be similar to each "
+                "other: use --clusters checked to compare them"
             )
 
     def add_examples(self, count: int, found: int, unchecked: int) -> None:

@@ -46,7 +46,7 @@ def rewrite_step(
         raise UsageError(f"rewrite() needs a function or a class, got {type(function).__name__}: {remedy}")
     if isinstance(function, type) and "__call__" not in dir(function):
         remedy = "give it a method __call__(self, text) that returns the new text"
-        raise UsageError(f"the objects of {function.__name__} cannot be called: {remedy}")
+        raise UsageError(f"instances of {function.__name__} cannot be called: {remedy}")
     model = UserModel("rewrite", function, arguments)
     names = columns if isinstance(columns, list | tuple) else [columns]
     return Rewrite(

@@ -143,7 +143,9 @@ class Scan:
         values += [part for name in texts for part in parts_of(name)]
         self.names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
         if len(self.names) > FIELDS_MAX:
-            raise UsageError(f"{len(self.names)} fields, but a corpus job reads at most {FIELDS_MAX}: name fewer")
+            raise UsageError(
+                f"the job needs {len(self.names)} fields, but a corpus job reads at most {FIELDS_MAX}: use fewer fields"
+            )
         self._texts, self._values = [
             [*map(self.names.index, filter(None, field_names))] for field_names in (texts, ["id", *values])
         ]
@@ -288,7 +290,9 @@ class Scan:
             elif validates_records or self.reader.lacks_newline:
                 self.decode()
             if job.mark and self._is_first and not self._is_reference and any(batch.column(self.names.index(job.mark))):
-                raise InputError(f"column {job.mark!r} exists already: {shown(self.span.path)}: name another mark")
+                raise InputError(
+                    f"column {job.mark!r} exists already: {shown(self.span.path)}: give the mark column another name"
+                )
             yield
             if isinstance(task.spec.target, ShuffleWrite):
                 batch.log(task.writer, LOG, job.repeats_all)
@@ -343,7 +347,10 @@ class Scan:
                 composed[index] = text
         for step in self._job.filters if composed and not self._is_reference else ():
             if step.rewrites and getattr(step, "field", "") == name:
-                problem = f"{step.name}() changes texts, but {name!r} is a chat or several columns"
+                problem = (
+                    f"{step.name}() changes texts, but cannot write back to {name!r}, which is a list of chat "
+                    "messages or several columns"
+                )
                 remedy = "name one column of strings, or use a step that only removes documents"
                 raise UsageError(f"{problem}: {self.reader.place(min(composed))}: {remedy}")
         return composed

@@ -56,7 +56,7 @@ def score_step(
         )
     if isinstance(model, type) and "__call__" not in dir(model):
         remedy = "give it a method __call__(self, texts) that returns a score for each text"
-        raise UsageError(f"the objects of {model.__name__} cannot be called: {remedy}")
+        raise UsageError(f"instances of {model.__name__} cannot be called: {remedy}")
     user_model = UserModel("score", model, arguments)
     minimum = limit_of("min", limits[0])
     maximum = limit_of("max", limits[1])
@@ -167,7 +167,7 @@ class _Scorer:
             returned = _plain(self._call(self._texts))
             is_sequence = hasattr(returned, "__iter__") and not isinstance(returned, str | bytes | Mapping)
             scores = list(map(_plain, returned)) if is_sequence else None
-        remedy = "take a list of texts, and return a list with a number or a dict for each"
+        remedy = "the model must take a list of texts, and return a list with a number or a dict for each text"
         if scores is None:
             raise UserCodeError(f"{self._name} returned {shown_value(returned)[:60]}: {self._where()}: {remedy}")
         if len(scores) != len(self._positions):
@@ -190,7 +190,9 @@ class _Scorer:
         if score is None:
             return b"null"
         if self._step.returns_floats:
-            raise self._refusal(score, "return numbers, as its annotation says, or remove the annotation")
+            raise self._refusal(
+                score, "return numbers, as the model's return annotation says, or remove the annotation"
+            )
         if not isinstance(score, Mapping):
             raise self._refusal(score, "return a number or a dict for each text")
         members = {key: _plain(value) for key, value in score.items()}

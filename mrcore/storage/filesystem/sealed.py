@@ -84,7 +84,9 @@ def _read_head(path: bytes, head: bytes) -> int:
         raise _corrupt(path, len(head), f"it ends inside its header of {HEAD_SIZE} bytes")
     _, version, length = _NUMBERS.unpack_from(head)
     if version != VERSION:
-        raise _corrupt(path, len(_MAGIC), f"version {version}, but this release reads version {VERSION}")
+        raise _corrupt(
+            path, len(_MAGIC), f"the file has format version {version}, but this release reads version {VERSION}"
+        )
     return int(length)
 
 

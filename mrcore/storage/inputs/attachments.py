@@ -154,7 +154,10 @@ def variables_of(env: object) -> dict[str, str]:
     for name in env:
         if isinstance(name, str) and "=" in name:
             name = shown(name.partition("=")[0])
-            raise UsageError(f"{name}= has a value, which other users could see: export {name}, and pass only its name")
+            raise UsageError(
+                f"{name}= has a value, which other users could see: export {name} as an environment variable, and "
+                "pass only its name"
+            )
         if not isinstance(name, str) or not re.fullmatch(r"(?!MRCORE_)[A-Za-z_][A-Za-z0-9_]*", name):
             raise UsageError(f"invalid variable name: {name!r}: use letters, digits and _, and no MRCORE_ prefix")
         value = env[name] if isinstance(env, Mapping) else os.environ.get(name)
@@ -164,7 +167,10 @@ def variables_of(env: object) -> dict[str, str]:
             raise UsageError(f"the value of the variable {name} must be a str without NUL")
         variables[name] = value
     if sum(len(os.fsencode(name + value)) for name, value in variables.items()) > VARIABLES_BYTES_MAX:
-        raise UsageError(f"more than {VARIABLES_BYTES_MAX >> 10} KiB of variables: send large values as files")
+        raise UsageError(
+            f"the job's environment variables exceed the limit of {VARIABLES_BYTES_MAX >> 10} KiB: send large values "
+            "as files"
+        )
     return variables
 
 
@@ -182,8 +188,10 @@ def files_of(files: object) -> dict[str, str]:
         if paths_by_name.setdefault(name, path) != path:
             raise UsageError(f"two data files named {name}: {shown(paths_by_name[name])} and {shown(path)}: rename one")
         if total_size > FILES_BYTES_MAX or len(paths_by_name) > FILES_MAX:
-            limits = f"{FILES_MAX} data files, or {FILES_BYTES_MAX >> 20} MiB of them"
-            raise UsageError(f"more than {limits}: {shown(path)}: put it where all workers can read it")
+            limits = f"{FILES_MAX} data files, or {FILES_BYTES_MAX >> 20} MiB in total"
+            raise UsageError(
+                f"a job cannot send more than {limits}: {shown(path)}: put the file where all workers can read it"
+            )
     return paths_by_name
 
 

@@ -219,7 +219,10 @@ class BlobStore:
         """
         with self._lock:
             if not is_blob_name(name) or size < 0:
-                raise CorruptionError(f"invalid blob: name {name!r:.100}, size {size} bytes")
+                raise CorruptionError(
+                    f"invalid blob: its name is malformed or its size is negative: name {name!r:.100}, size {size} "
+                    "bytes"
+                )
             self._make_room(size)
             self._take(size)
             self._written += 1

@@ -113,7 +113,9 @@ def prefix_checksum(fd: int, size: int, limit: int) -> int:
 def changed(path: bytes, state: FileState | None = None) -> InputError:
     """Returns the error for an input that has changed since planning. ``state`` is its state at planning time."""
     if state is not None and state.mtime_ns == GROWS:
-        return InputError(f"moved or truncated while it was read: {shown(path)}: run the job again to locate it")
+        return InputError(
+            f"input was moved or truncated while it was read: {shown(path)}: run the job again to locate it"
+        )
     return InputError(f"input changed while it was read: {shown(path)}: run the job again when nothing writes to it")
 
 
@@ -137,7 +139,9 @@ def _open(path: bytes, state: FileState | None) -> int:
         if isinstance(error, FileNotFoundError) and state is not None and state.mtime_ns == GROWS:
             raise changed(path, state) from None
         if isinstance(error, FileNotFoundError) and state is not None and replaced_path(path) is not None:
-            raise InputError(f"merged into a larger file by its stream: {shown(path)}: run the job again") from error
+            raise InputError(
+                f"input was merged into a larger file by the stream that wrote it: {shown(path)}: run the job again"
+            ) from error
         if isinstance(error, OSError):
             raise read_error(path, error) from error
         raise

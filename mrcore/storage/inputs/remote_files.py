@@ -171,8 +171,8 @@ def look_there(host: str, remote_path: bytes, *, is_raw: bool) -> list[tuple[byt
     if not _finders:
         refuse_folded(f"{host}:{os.fsdecode(remote_path)}")
         raise InputError(
-            f"no such file, and no cluster with a host {host}: {shown(b'%s:%s' % (host.encode(), remote_path))}: "
-            "add --executor cluster, or set MRCORE_COORDINATOR"
+            f"no such file, and no cluster is configured to look for it on host {host}: "
+            f"{shown(b'%s:%s' % (host.encode(), remote_path))}: add --executor cluster, or set MRCORE_COORDINATOR"
         )
     listing = [
         (b"%s:%s" % (host.encode(), entry.file.place), entry) for entry in _finders[-1](host, remote_path, is_raw)

@@ -23,7 +23,7 @@ def read_source(path: bytes) -> bytes:
             data = file.read(SOURCE_BYTES_MAX + 1)
     if len(data) > SOURCE_BYTES_MAX:
         size = f"{SOURCE_BYTES_MAX >> 20} MiB"
-        raise InputError(f"larger than {size}: {shown(path)}: give a Python file that defines a job")
+        raise InputError(f"the job file is larger than {size}: {shown(path)}: give a Python file that defines a job")
     return data
 
 

@@ -212,7 +212,7 @@ class ColumnFile:
                 data = _read(self._fd, self._path, offset, end - offset + 1)  # a batch without columns has no bytes
             is_valid = self._decode(data, 0, end - offset, rows)
         if not is_valid:
-            raise _corrupt(self._path, offset, "a batch is damaged or cut off")
+            raise _corrupt(self._path, offset, "a batch is damaged or truncated")
 
     def __enter__(self) -> ColumnFile:
         return self
@@ -257,7 +257,7 @@ def _read_footer(fd: int, path: bytes) -> tuple[memoryview, list[tuple[str, str]
     batch_count, schema_size = SIZES.unpack(_read(fd, path, trailer_offset, SIZES.size))
     start = trailer_offset - schema_size - batch_count * ENTRY.size
     if start < len(HEADER):
-        raise _corrupt(path, trailer_offset, "no trailer: the file is cut off")
+        raise _corrupt(path, trailer_offset, "the trailer is missing, so the file is truncated")
     footer = memoryview(_read(fd, path, start, trailer_offset + SIZES.size + CHECK.size - start))
     if CHECK.unpack(footer[-CHECK.size :])[0] != xxh3_64_intdigest(footer[: -CHECK.size]):
         raise _corrupt(path, start, "the index fails its checksum")
@@ -266,7 +266,7 @@ def _read_footer(fd: int, path: bytes) -> tuple[memoryview, list[tuple[str, str]
             footer[batch_count * ENTRY.size : trailer_offset - start], type=list[tuple[str, str]]
         )
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise _corrupt(path, trailer_offset - schema_size, f"an invalid schema ({error})") from None
+        raise _corrupt(path, trailer_offset - schema_size, f"the schema is invalid ({error})") from None
     return footer[: batch_count * ENTRY.size], schema, start
 
 

@@ -104,11 +104,11 @@ class _CutSegment:
         trim_budget: the remaining number of bytes that trimmed blocks may take in memory.
     """
 
-    def __init__(self, reader: RunReader, segment: Segment, keys: Keys, room: int) -> None:
+    def __init__(self, reader: RunReader, segment: Segment, keys: Keys, trim_budget: int) -> None:
         self._reader = reader
         self._segment = segment
         self._start, self._stop = keys
-        self.room = room
+        self.room = trim_budget
         self.raw_bytes = 0
         self._pieces: list[Piece] = []
         self._size = 0

@@ -371,7 +371,7 @@ class RunReader:
             raise self.corrupt(0, "not a run file")
         self.version = struct.unpack_from("<H", head, 6)[0]
         if self.version not in READABLE:
-            raise self.corrupt(6, f"version {self.version}, but this release reads versions 2 to 7")
+            raise self.corrupt(6, f"the file has format version {self.version}, but this release reads versions 2 to 7")
         if self.size < _HEAD.size + _TRAILER.size or len(head) < _HEAD.size:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head = head
@@ -389,7 +389,7 @@ class RunReader:
             raise self.corrupt(offset, "the file was truncated while it was read")
         self._footer, self.segment_count, self.partitions, check, magic, version = _TRAILER.unpack(trailer)
         if magic != b"mrcend" or version != self.version:
-            raise self.corrupt(offset, "no trailer: the file is cut off")
+            raise self.corrupt(offset, "the trailer is missing, so the file is truncated")
         if xxh3_64_intdigest(self.head + trailer[: PLACES.size]) != check:
             raise self.corrupt(offset, "header and trailer fail their checksum")
         if not _HEAD.size <= self._footer <= offset or self.segment_count * SEGMENT_SIZE != offset - self._footer:
@@ -419,7 +419,7 @@ class RunReader:
             0 < segment.block_max <= segment.raw_bytes <= segment.size * _LZ4_RATIO_MAX
             and 0 < segment.records <= segment.raw_bytes // RECORD_MIN
         ):
-            raise self.corrupt(offset, "a segment declares sizes that it cannot hold")
+            raise self.corrupt(offset, "a segment's declared sizes and record count are inconsistent")
         return segment
 
     def segments(self, partition: int) -> list[Segment]:
@@ -455,7 +455,9 @@ class RunReader:
             start, stop: keys no longer than the truncated keys of an index. ``stop`` is None for no upper bound.
         """
         if not self._is_indexed:
-            raise self.corrupt(6, f"version {self.version} has no indexes, which a range of keys needs")
+            raise self.corrupt(
+                6, f"reading a key range needs an index, but format version {self.version} has no indexes"
+            )
         end = self._blocks_end(segment)
         data = self._read(end, segment.offset + segment.size - CHECK.size - end)
         stored = memoryview(data)[BLOCK_HEAD:]

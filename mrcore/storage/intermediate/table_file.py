@@ -72,7 +72,7 @@ def map_table(path: bytes, key_types: Sequence[str], value_types: Sequence[str],
     """
     with reading(path), open(path, "rb", opener=own_opener) as file:
         if os.fstat(file.fileno()).st_size < len(HEADER) + CHECK_BYTES:
-            raise _corrupt(path, "it is cut off")
+            raise _corrupt(path, "the file is truncated")
         try:
             view = memoryview(map_read_only(file.fileno()))
         except NoMappingError:

@@ -305,8 +305,8 @@ def find_job(prefix: str) -> StoredJob:
         raise UsageError(f"no job {shown(prefix)}: 'mrcore jobs list' shows all jobs; 'last' is the newest")
     if len(matches) > 1:
         names = ", ".join(identity for identity, _ in matches[-NAMED_MAX:])
-        count_text = "" if len(matches) <= NAMED_MAX else f"{len(matches)} jobs, the newest of them "
-        raise UsageError(f"more than one job {shown(prefix)}: {count_text}{names}: give more of its ID")
+        count_text = "" if len(matches) <= NAMED_MAX else f"{len(matches)} jobs, of which the newest are "
+        raise UsageError(f"more than one job matches {shown(prefix)}: {count_text}{names}: give more of its ID")
     return StoredJob(*matches[0])
 
 

@@ -88,9 +88,9 @@ class BatchHead(NamedTuple):
 class BadBatchError(Exception):
     """A batch is torn or corrupt. ``at`` is its byte offset, and ``what`` describes the problem."""
 
-    def __init__(self, at: int, what: str) -> None:
-        self.at = at
-        self.what = what
+    def __init__(self, offset: int, problem: str) -> None:
+        self.at = offset
+        self.what = problem
 
 
 def corrupt(path: bytes, offset: int, problem: str) -> CorruptionError:
@@ -230,7 +230,7 @@ class BatchReader:
             raise corrupt(self._path, offset, "a batch is marked durable before it was written")
         records = _decode_records(body)
         if records is None or len(records) != header.records:
-            raise corrupt(self._path, start, "the records of a batch do not fill it")
+            raise corrupt(self._path, start, "the records of a batch do not match its declared size and record count")
         next_body_seed = header.check if self._head.version > 1 else seed
         self.position = Position(seed, end, header.sequence + header.records, next_body_seed)
         self.durable = header.durable

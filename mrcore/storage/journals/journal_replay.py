@@ -79,7 +79,7 @@ class Replay:
         except BadBatchError as error:
             raise corrupt(self._path, error.at, error.what) from None
         if len(records) > 1:
-            raise corrupt(self._path, HEAD_SIZE, "the first batch holds more than a snapshot")
+            raise corrupt(self._path, HEAD_SIZE, "the first batch must hold only the snapshot, but has several records")
         if records and self.head.version > 1:
             batches.position = skip_snapshot(batches.position)
         return records[0] if records else None

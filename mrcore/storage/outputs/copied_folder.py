@@ -34,7 +34,10 @@ def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> N
     try:
         for name, pieces in files:
             if "\0" in name or any(part in ("", ".", "..") for part in name.split("/")):
-                raise ProtocolError(f"invalid part name: {shown(name)}: check where it comes from")
+                raise ProtocolError(
+                    f"invalid part name: {shown(name)}: expected a relative path without NUL and without empty, '.' "
+                    "or '..' components"
+                )
             path = os.path.join(staging_dir, os.fsencode(name))
             with writing(folder):
                 os.makedirs(os.path.dirname(path), exist_ok=True)

@@ -113,7 +113,7 @@ def check_slice(path: bytes, partition: int, proof: bytes, digest: bytes) -> Non
         leaf = _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
     siblings = [proof[offset : offset + DIGEST_BYTES] for offset in range(0, len(proof), DIGEST_BYTES)]
     if partition >= partitions or _climb(leaf, partition, partitions, siblings) != digest:
-        raise CorruptionError(f"a fetched slice does not match the digest that workers agreed on: {shown(path)}")
+        raise CorruptionError(f"a fetched partition does not match the digest that workers agreed on: {shown(path)}")
 
 
 def _climb(node: bytes, index: int, count: int, siblings: list[bytes]) -> bytes:

@@ -91,7 +91,7 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
         is_running = _is_running(real_path, existing_kind)
         remedy = "" if is_running else ", or remove that folder if it is not needed"
         raise OutputExistsError(
-            f"this is {_name(existing_kind, is_running)}: {shown(path)}: choose another location{remedy}"
+            f"the path is {_name(existing_kind, is_running)}: {shown(path)}: choose another location{remedy}"
         )
     folder, name = os.path.split(real_path)
     while name:
@@ -101,9 +101,9 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
         if existing_kind is not None and (
             (is_running := _is_running(folder, existing_kind)) or re.match(_RESERVED[existing_kind], name)
         ):
-            raise _nested(f"inside {_name(existing_kind, is_running)}", path, folder)
+            raise _nested(f"the path is inside {_name(existing_kind, is_running)}", path, folder)
         if re.match(_OF_JOB, name) and is_job_running(folder):
-            raise _nested("inside a folder that another job writes", path, folder)
+            raise _nested("the path is inside a directory that another job writes", path, folder)
         folder, name = os.path.split(folder)
     for folder in _marked_below(real_path):
         if (
@@ -111,7 +111,7 @@ def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] 
             and (existing_kind := _kind_of(folder)) is not None
             and _is_running(folder, existing_kind)
         ):
-            problem = f"{_name(existing_kind, True)} is inside: {shown(folder)} is in {shown(path)}"
+            problem = f"{_name(existing_kind, True)} is inside the path: {shown(folder)} is in {shown(path)}"
             raise OutputExistsError(f"{problem}: choose a separate location")
 
 

@@ -38,7 +38,7 @@ _BUSY_CODES = ("IDPCommunicationError", "ResponseParserError")
 _CHECK = "check them with aws sts get-caller-identity, or log in again"
 _NONE = (
     "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
-    "--store PREFIX,anonymous (anonymous=True); to send the driver's to workers, forward (forward=True)"
+    "--store PREFIX,anonymous (anonymous=True); to send the driver's credentials to workers, add forward (forward=True)"
 )
 
 
@@ -204,7 +204,7 @@ def _ask_chain(profile_name: str | None, *, has_worked: bool) -> _Answer:
     session = open_session(profile_name)
     owner = f"profile {session.profile or 'default'}"
     if "mfa_serial" in (profile := session.get_scoped_config()) and "role_arn" in profile:
-        problem = f"{owner} asks for an MFA code, which workers cannot do"
+        problem = f"{owner} asks for an MFA code, which workers cannot enter"
         raise PermissionError(f"{problem}: set its keys with aws configure export-credentials --format env")
     try:
         credentials = session.get_credentials()

@@ -208,7 +208,10 @@ class Store:
         if isinstance(headers, dict):
             storage_headers = [name for name in headers if name.lower().startswith(_STORAGE_HEADERS)]
             if any(re.search("(?i)(customer|encryption)-key$", name) for name in storage_headers):
-                raise UsageError("workers need the encryption key in default_headers: add forward (forward=True)")
+                raise UsageError(
+                    "workers need the encryption key in default_headers: to send it to them, add forward "
+                    "(forward=True) to the store's settings"
+                )
             if public := {name: headers[name] for name in storage_headers if not _is_credential(name)}:
                 options["default_headers"] = public
         return settings._replace(profile=None, options=options)

@@ -84,7 +84,7 @@ def check_copy(source: StoredObject, folder: str) -> None:
     if may_rename or (store.copy_bytes_max is not None and source.size > store.copy_bytes_max):
         return
     if refusal := _probe(folder, lambda probe: move_in_store(source, probe)):
-        problem = f"the store refuses to copy objects, which writing part files needs: {shown(folder)}: {refusal}"
+        problem = f"the store refuses to copy objects, which is needed to write part files: {shown(folder)}: {refusal}"
         raise OutputExistsError(f"{problem}: check its options, write a single file, or choose another store")
 
 

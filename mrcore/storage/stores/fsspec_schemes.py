@@ -26,7 +26,9 @@ def open_store(root: str, settings: StoreSettings) -> Store:
     scheme = root.partition("://")[0]
     unknown_message = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
     if scheme in REFUSED:
-        advice = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
+        advice = (
+            "this scheme refers to local data, or wraps another URL: use a plain path, or the URL of the file itself"
+        )
         raise UsageError(f"unsupported URL scheme: {shown(root)}: {advice}")
     try:
         import fsspec

@@ -57,7 +57,7 @@ class FsspecStore(Store):
         try:
             system, path = fsspec.core.url_to_fs(f"{self.root}/x", **options, skip_instance_cache=True)
         except (TypeError, ValueError) as error:
-            remedy = "check them and the URL, or upgrade fsspec"
+            remedy = "check the options and the URL, or upgrade fsspec"
             raise UsageError(f"invalid options for {shown(self.root)}: {error}: {remedy}") from None
         self._top = path.removesuffix("x")
         return system
@@ -157,7 +157,9 @@ class Sftp(FsspecStore):
 
         super().__init__(root, settings, kind)
         if not hasattr(sys.modules[kind.__module__], "HOST_KEY_POLICIES"):
-            raise UsageError(f"this fsspec cannot check the host of {shown(root)}: pip install --upgrade fsspec")
+            raise UsageError(
+                f"the installed fsspec cannot check the host key of {shown(root)}: pip install --upgrade fsspec"
+            )
         self._seconds = read_timeout(self.options)
         self._files = [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
         # Otherwise paramiko also prints the errors that it raises.
@@ -204,7 +206,7 @@ class Sftp(FsspecStore):
         if "@revoked" in names or not any(map(str.__eq__, names, hashed)):
             name, _, port = host[1:].partition("]:") if host.startswith("[") else (host, "", "22")
             problem = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
-            raise UsageError(f"{problem}: if it is the right one: ssh-keyscan -p {port} {name} >> {self._files[0]}")
+            raise UsageError(f"{problem}: if you trust this key, run: ssh-keyscan -p {port} {name} >> {self._files[0]}")
 
     def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
         """Returns a range of a file, using pipelined requests. ``cat_file`` would wait for each 32 KiB."""

@@ -96,7 +96,7 @@ class Hdfs(Store):
         global _requests_in
         if _requests_in not in (0, os.getpid()):  # every request would hang
             problem = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
-            raise UsageError(f"{problem}: start it with the method 'spawn' or 'forkserver'")
+            raise UsageError(f"{problem}: start the process with the method 'spawn' or 'forkserver'")
         _requests_in = os.getpid()
         options = dict(settings.options)
         self._seconds = read_timeout(options)
@@ -167,7 +167,7 @@ class Hdfs(Store):
         if kind == "PathIsNotEmptyDirectoryException" or "must both be directories" in message:
             return IsADirectoryError("it is a folder: remove it, or choose another name")
         if kind == "InvalidPathException":
-            return OSError("HDFS allows no : in names: choose another name")
+            return OSError("HDFS does not allow ':' in names: choose another name")
         if kind == "AccessControlException" or re.search("SASL|GSSAPI", message):
             return PermissionError(f"{message}: set HADOOP_USER_NAME to a user who has permission, or run kinit")
         if not kind and isinstance(error, OSError):
@@ -222,7 +222,8 @@ class Hdfs(Store):
         cause = str(error).rpartition(": ")[0].replace(f" from {self.endpoint}", "")
         problem = f"a DataNode of {self.endpoint} has failed: {cause}"
         return TransientError(
-            problem, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout"
+            problem,
+            "find the node by its last contact time in hdfs dfsadmin -report, or raise the option retry_timeout",
         )
 
     def put(self, key: str, file: BinaryIO) -> None:

@@ -99,7 +99,7 @@ class HttpClient:
             response.secrets += secrets
             if has_left_origin and response.status in (401, 403) and self.headers != self._own_headers:
                 target = shown("{}://{}:{}".format(*_origin_of(url)))
-                response.remark = f"from {target}, to which default_headers do not follow a redirect"
+                response.remark = f"after a redirect to {target}, which was not sent the default_headers"
             if response.is_transcoded and "accept-encoding" not in headers:
                 # Offer gzip only to this server, because others would start to compress on the fly.
                 self._accepts_gzip = True

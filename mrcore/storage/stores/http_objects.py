@@ -30,7 +30,7 @@ def size_in(response: Response) -> int:
         return int(content_range[3])
     if response.status != 206 and re.fullmatch(r"[0-9]{1,19}", length := response.header("content-length")):
         return int(length)
-    raise OSError("the server does not report the size: download it first, or pipe it in with curl")
+    raise OSError("the server does not report the size: download the file first, or pipe it in with curl")
 
 
 def version_in(response: Response) -> str:

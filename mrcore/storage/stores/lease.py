@@ -83,10 +83,10 @@ class Lease:
         taken: returns the error to raise if another job is writing to the prefix.
     """
 
-    def __init__(self, folder: str, owner: str, taken: Callable[[], MrcoreError]) -> None:
+    def __init__(self, folder: str, owner: str, conflict_error: Callable[[], MrcoreError]) -> None:
         self._folder = folder
         self._owner = owner
-        self._taken = taken
+        self._taken = conflict_error
         self.on_lost: Callable[[MrcoreError], None] = lambda error: None  # called by the renewal thread
         self._token = os.urandom(16).hex()
         self._number = 0

@@ -38,14 +38,19 @@ class ObstoreS3(ObstoreStore):
     ) -> None:
         super().__init__(root, settings)
         if "://arn:" in root:  # obstore would name the sources of copies wrongly
-            problem = f"options that only obstore has do not work with an ARN: {shown(root)}"
+            problem = (
+                f"some of the store's options need the obstore client, which does not work with an ARN: {shown(root)}"
+            )
             raise UsageError(f"{problem}: use the alias of the access point, or check the options for mistakes")
         self.options = {name: str(value) if type(value) is int else value for name, value in options.items()}
         self._client_options = client_options
         self.options.pop(CHECKSUMS, None)  # obstore has checksum_algorithm instead
         if names := self.options.keys() & {*OBJECT_HEADERS}:
-            problem = f"{min(names)} does not work with directory buckets and with options that only obstore has"
-            raise UsageError(f"{problem}: {shown(root)}: remove it, or check the other options for mistakes")
+            problem = (
+                f"{min(names)} does not work with the obstore client, which is used for directory buckets and for "
+                "options that mrcore's own S3 client lacks"
+            )
+            raise UsageError(f"{problem}: {shown(root)}: remove this option, or check the other options for mistakes")
         self._access = access
         self.sends_conditions = not settings.only_writer
         self.region = address.region

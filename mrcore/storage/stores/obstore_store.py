@@ -81,7 +81,7 @@ class ObstoreStore(Store):
         global _requests_in
         if _requests_in not in (0, os.getpid()):  # every request would hang
             problem = f"cannot use {shown(root)} in a process that was forked after a request to a store"
-            raise UsageError(f"{problem}: start it with the method 'spawn' or 'forkserver'")
+            raise UsageError(f"{problem}: start the process with the method 'spawn' or 'forkserver'")
         _requests_in = os.getpid()
         self.root = root
         options = dict(settings.options)
@@ -207,7 +207,7 @@ class ObstoreStore(Store):
         try:
             url = self.unsigned_url(key) or obstore.sign(self._store, "GET", key, _SIGNED_FOR)
         except (exceptions.BaseError, NotImplementedError):
-            problem = "it has a header that is not ASCII, and reading it needs credentials that can sign a URL"
+            problem = "the object has a header that is not ASCII, and reading it needs credentials that can sign a URL"
             raise OSError(f"{problem}: correct its metadata, such as Content-Disposition") from None
         return get_checked(self._direct_client, url, {**self.read_headers, **headers})
 
@@ -320,10 +320,13 @@ class ObstoreStore(Store):
     def _final_failure(self, text: str) -> str:
         """Returns a message if an obstore error without an HTTP status is not retryable, or else an empty string."""
         if key := re.search(r'Path "(.*?)" contained|parsing segment "(.*?)"', text, re.DOTALL):
-            problem = f"unsupported key {shown(key[1] or key[2])!r}, with //, . or .. or a control character"
-            return f"{problem}: rename it, or choose a prefix without it"
+            problem = (
+                f"unsupported key {shown(key[1] or key[2])!r}, which contains '//', a '.' or '..' component, or a "
+                "control character"
+            )
+            return f"{problem}: rename the object, or choose a prefix that excludes it"
         if "Content-Length" in text:
-            return "the server does not report the size: download it first, or pipe it in with curl"
+            return "the server does not report the size: download the file first, or pipe it in with curl"
         if "Invalid Access Key" in text:
             return "the account key is not Base64: copy it again, whole"
         if "InvalidContentType" in text:

@@ -142,7 +142,7 @@ class RetryPolicy:
 
 
 def _given_up(failure: TransientError, retries: int) -> OutageError:
-    problem = f"{failure.what}, also after retries" if retries else failure.what
+    problem = f"{failure.what}, even after retries" if retries else failure.what
     if failure.retry_after_s:
-        problem += f", and it asks for a pause of {failure.retry_after_s:,.0f} s"
+        problem += f", and the server asks for a pause of {failure.retry_after_s:,.0f} s"
     return OutageError(f"{problem}: {failure.remedy}")

@@ -223,8 +223,11 @@ class S3(Store):
                 raise
             remedy = "if no other job writes there, add --store PREFIX,only_writer (only_writer=True)"
             if not self.sends_conditions:
-                remedy = "the state of a stream needs them even with only_writer: use another store, or a local state"
-            raise OSError(f"{error.answer}: the store may have no conditional writes: {remedy}") from None
+                remedy = (
+                    "the state of a stream needs conditional writes even with only_writer: use another store, or a "
+                    "local state"
+                )
+            raise OSError(f"{error.answer}: the store may not support conditional writes: {remedy}") from None
         return True
 
     def copy(self, key: str, to: str) -> None:

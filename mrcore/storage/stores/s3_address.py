@@ -141,7 +141,10 @@ def resolve_address(bucket: str, settings: StoreSettings, options: dict[str, Any
 
 def ambiguous_bucket(bucket: str, problem: str) -> UsageError:
     """Returns the error for an endpoint through which requests could reach the wrong bucket."""
-    remedy = f"set the endpoint of the service, without a bucket, and if that has no virtual hosts, {VIRTUAL}=false"
+    remedy = (
+        "set the endpoint of the service, without a bucket; if the service does not support virtual hosts, also set "
+        f"{VIRTUAL}=false"
+    )
     return UsageError(f"requests for s3://{bucket} could reach another bucket: {problem}: {remedy}")
 
 

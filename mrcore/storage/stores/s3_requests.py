@@ -155,7 +155,11 @@ class Bucket:
         elif root == "ListAllMyBucketsResult" or self._probe(self.name)[0] == "ListBucketResult":
             raise ambiguous_bucket(self.name, f"the server finds no bucket in the address {url}")
         elif not root and self.name in ("s3", "minio", "storage") and url in (self.address.endpoint or ""):
-            raise ambiguous_bucket(self.name, f"{url} may be the whole service, and allows no listing to check that")
+            raise ambiguous_bucket(
+                self.name,
+                f"{url} may address the whole service rather than this bucket, and the server allows no listing to "
+                "check that",
+            )
 
     def _probe(self, key: str) -> tuple[str, str]:
         """Requests a listing, and returns the response's root tag and bucket name, or empty strings if it fails.

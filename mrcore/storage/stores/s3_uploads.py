@@ -176,6 +176,9 @@ class MultipartUpload:
             # Use a new context, because a cancelled request in the current one would prevent retries.
             contextvars.Context().run(RetryPolicy({"max_retries": ABORT_RETRIES, "retry_timeout": 2}).run, abort)
         except PermissionError:
-            note(f"an unfinished multipart upload of {shown(self._key)} stays: grant s3:AbortMultipartUpload")
+            note(
+                f"an unfinished multipart upload of {shown(self._key)} could not be aborted, and stays in the "
+                "bucket: grant s3:AbortMultipartUpload"
+            )
         except OSError:
             pass

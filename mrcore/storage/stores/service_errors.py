@@ -33,7 +33,7 @@ _REMEDIES = {
     "BlobBeingRehydrated": "the object is archived, and is being restored: try again when that is done",
     "RequestTimeTooSkewed": "this machine's clock is wrong: set it",
     "UserProjectMissing": "the bucket bills its readers: name a project in the header x-goog-user-project",
-    "BlobUsesCustomerSpecifiedEncryption": "the object is encrypted with a key of its owner: set encryption_key",
+    "BlobUsesCustomerSpecifiedEncryption": "the object is encrypted with a customer-provided key: set encryption_key",
 }
 _EXPIRED_CODES = ("ExpiredToken", "TokenRefreshRequired", "RequestExpired")
 _WRONG_KEY_CODES = (
@@ -138,7 +138,7 @@ def error_for(status: int, code: str, retry_after_s: float = 0.0, details: str =
     if status == 404:
         return FileNotFoundError(f"{answer}: not found: check the URL")
     if status == 412 or code == "BlobAlreadyExists":
-        return FileExistsError("it exists: try again")
+        return FileExistsError("the object already exists: try again")
     if status == 416:
         return NoRangesError()
     return RefusalError(status, answer)

@@ -76,13 +76,14 @@ def configure_store(
         check_endpoint(endpoint)
     if "*" in prefix and not is_http(prefix):
         raise UsageError(
-            f"the prefix of a store cannot be a pattern: {shown(prefix)}: end it before the name with the *"
+            f"the prefix of a store cannot be a pattern: {shown(prefix)}: end the prefix before the path component "
+            "that contains *"
         )
     for name, switch in {"anonymous": anonymous, "forward": forward, "only_writer": only_writer}.items():
         if switch not in (True, False):
             raise UsageError(f"{name} must be True or False, got {switch!r}")
     if anonymous and profile is not None:
-        raise UsageError(f"anonymous access to {shown(prefix)} uses no profile: remove one of the two")
+        raise UsageError(f"anonymous access to {shown(prefix)} uses no profile: remove either anonymous or profile")
     try:
         json_options = json.loads(json.dumps(dict(options or {})))
     except (TypeError, ValueError):
@@ -123,7 +124,7 @@ def configure_from_text(text: str) -> None:
         name = name.strip() if "." in name else name.strip().replace("-", "_")  # Hadoop's settings have hyphens
         if is_secret_option(name, value):
             remedy = "put it into the environment, or into a profile"
-            raise UsageError(f"--store takes no {shown(name)}, because other users can see arguments: {remedy}")
+            raise UsageError(f"--store does not accept {shown(name)}, because other users can see arguments: {remedy}")
         if name in ("anonymous", "forward", "only_writer"):
             if value.lower() not in _SWITCHES:
                 raise UsageError(f"--store: {name} must be true or false, got {shown(value)!r}")
@@ -267,7 +268,7 @@ def _update(section: str, name: str, value: object) -> None:
         current = configured()
         text = json.dumps(current | {section: current[section] | {name: value}}, separators=(",", ":"))
         if len(text) > BYTES_MAX:
-            problem = f"more than {BYTES_MAX >> 10} KiB of store settings, pickled stores and URL queries"
+            problem = f"the store settings, pickled stores and URL queries exceed the limit of {BYTES_MAX >> 10} KiB"
             raise UsageError(
                 f"{problem}: {shown(name)}: use the store's own URLs with credentials instead of signed ones"
             )
