@@ -555,7 +555,7 @@ class RunReader:
         compressed = stored_size < raw_size
         raw_size_max = min(stored_size * _LZ4_RATIO_MAX, LZ4_RAW_MAX) if compressed else raw_size
         if not 0 < raw_size <= min(block_max, raw_size_max):
-            raise self.corrupt(offset, "a block declares more than it can hold")
+            raise self.corrupt(offset, f"a block declares an impossible uncompressed size of {raw_size:,} bytes")
         return raw_size, stored_size
 
     def _unpack(self, head: bytes, stored: memoryview, raw_size: int, offset: int) -> bytes | memoryview:
