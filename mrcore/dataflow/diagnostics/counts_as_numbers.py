@@ -28,4 +28,7 @@ def warn_of_condition(plan: nodes.Node) -> None:
     This is not an error, because ``counts or other`` may be a test for None.
     """
     if is_counts(plan):
-        warn("count() returns a dataset, which is always true: to test for elements, write not dataset.is_empty()")
+        warn(
+            "count() returns a dataset, which is always true: to test whether it has elements, use 'not "
+            "dataset.is_empty()'"
+        )

@@ -9,8 +9,8 @@ from __future__ import annotations
 from mrcore.dataflow.diagnostics.rdd_remedies import OF_MODULE
 from mrcore.dataflow.diagnostics.text_remedies import JOB_OF_FUNCTIONS
 
-_NONE = "mrcore has nothing like it: reduce the rows first, and continue with to_polars() or to_pandas()"
-_BY_FUNCTION = "compute it with a function, as in with_columns(x=f) after: def f(row) -> str: ..."
+_NONE = "mrcore has no equivalent: filter or aggregate the rows first, and continue with to_polars() or to_pandas()"
+_BY_FUNCTION = "compute it with a function, as in with_columns(x=f), where f is defined as 'def f(row) -> str: ...'"
 _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 
 _DATASET = {
@@ -30,7 +30,7 @@ _DATASET = {
     "print_schema info": "use schema, or describe()",
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",
-    "value_counts": f"{_COUNTS}; for words, count()",
+    "value_counts": f"{_COUNTS}; for words, write count()",
     "sort_values order_by": "write sort('column'), or sort('column', descending=True)",
     "nlargest": "write top_k(10, by='column')",
     "nsmallest": "write bottom_k(10, by='column')",
@@ -51,7 +51,7 @@ _DATASET = {
     "cross_join": "write join(other, how='cross')",
     "join_where": "use join_asof() for the closest row, or join on a coarser key and filter the result",
     "extend append concat union_all union_by_name": "write mr.concat([this, other])",
-    "hstack": "call with_row_index() on both, and join them on 'index'",
+    "hstack": "call with_row_index() on both datasets, and join them on 'index'",
     "except_all intersect": "write join(other, on='column', how='anti'), or how='semi'",
     "resample rolling": (
         "write group_by(mr.col('ts').dt.truncate('1h')), or with_time('ts').window(mr.Sliding('1h', '10m'))"
@@ -98,7 +98,7 @@ _EXPRESSION = {
     "explode": "write dataset.explode('column')",
     "ffill bfill": "write forward_fill() or backward_fill()",
     "cumsum cummax cummin": "write cum_sum(), cum_max() or cum_min()",
-    "rolling": "write rolling_mean(3), or rolling_mean_by('time', '1h') for spans of time",
+    "rolling": "write rolling_mean(3), or rolling_mean_by('time', '1h') for a time window",
     "interpolate cum_prod rolling_std ewm_mean": _NONE,
     "tolist collect": "write dataset['column'].to_list()",
     "map_elements map_batches apply map": _BY_FUNCTION,
@@ -142,7 +142,7 @@ _MODULE = {
     "asc desc": "write dataset.sort('column', descending=True)",
     "format concat_ws": "write mr.concat_str('a', 'b', separator='-'), or add strings with +",
     "struct concat_list element": f"mrcore has no such expression: {_BY_FUNCTION}",
-    "input_file_name": "in a function of map(), it is mr.context().input.file",
+    "input_file_name": "inside a function passed to map(), use mr.context().input.file",
     "udf": _BY_FUNCTION,
     "selectors nth": "select columns by name or by pattern, as in mr.col('^price_.*$'), or by type: mr.col(mr.Int64)",
     "Duration": "a difference of timestamps is a float of seconds: write mr.Float64, or mr.duration() for a constant",
@@ -215,7 +215,7 @@ ARGUMENTS = {
     "write_tokens.eos_token": "write eos=",
     "write_tokens.bos_token": "write bos=",
     "numPartitions numSlices npartitions partition_size split_every": "mrcore chooses the partitions: leave it out",
-    "preservesPartitioning preserves_partitioning": "mrcore finds that out itself: leave it out",
+    "preservesPartitioning preserves_partitioning": "mrcore detects this automatically: leave it out",
     "sort.keyfunc sort_by.keyfunc sort_by.key": "write sort(key=f)",
     "sort_by.reverse": "write descending=True",
     "top.reverse top.ascending": "for the smallest, write bottom(n, key=f)",
@@ -223,12 +223,12 @@ ARGUMENTS = {
     "reduce.initial reduce.initializer": "write mr.from_items([zero]).union(dataset).reduce(f)",
     "join.on_self join.on_other": "write key_by(f).join(other.key_by(g))",
     "partition_by.partitionFunc": "write partition_by(4, lambda key, partitions: f(key))",
-    "sample.withReplacement": "write sample(0.1, seed=0); it has each element at most once",
+    "sample.withReplacement": "write sample(0.1, seed=0); the sample has each element at most once",
     "take.compute": "write limit(n)",
     "read_text.header read_text.skip_header": "drop that line with filter(), or write mr.read_csv(path)",
     "ascending": "write descending=True for the largest first",
     "inplace": "a dataset never changes: assign the result",
-    "axis": "leave it out: drop() removes columns, and filter() rows",
+    "axis": "leave it out: drop() removes columns, and filter() removes rows",
     "rename.columns": "write rename({'old': 'new'})",
     "drop.columns drop.labels": "write drop('a', 'b')",
     "drop_nulls.how drop_nulls.thresh": "a row with any null is dropped: write other conditions with filter()",
@@ -240,11 +240,11 @@ ARGUMENTS = {
     "join.suffixes join.rsuffix": "write suffix='_right'",
     "join.join_nulls": "write nulls_equal=True",
     "join.validate": "mrcore does not check keys: compare size() with unique('key').size()",
-    "collect.engine collect.streaming": "each job streams: leave it out",
+    "collect.engine collect.streaming": "every job already streams its input: leave it out",
     "show.truncate show.vertical": "write show(count)",
-    "round.decimals round.mode": "write round(2), whose ties go to even",
+    "round.decimals round.mode": "write round(2), which rounds ties to even",
     "fill_null.strategy": "pass it to the expression, as in with_columns(mr.col('column').fill_null(strategy='mean'))",
-    "separator sep delimiter": "write_csv() writes commas, and write_tsv() tabs",
+    "separator sep delimiter": "write_csv() writes commas, and write_tsv() writes tabs",
     "index": "rows have no index: leave it out",
     "header include_header": "CSV output always has a header: leave it out",
     "write_text.partition_by": "lines have no columns: make rows with named(), and use write_csv() or write_jsonl()",

@@ -51,7 +51,7 @@ def check_function(method: str, plan: nodes.Node, function: object) -> None:
     if method == "filter":
         warn(f"{text}, or drop words with words(stop_words=[...])")
     else:  # only a note: warnings may be turned into errors, and earlier releases ran these jobs without a warning
-        note(f"{text}, or set it in the job's class" if "." in method else text)
+        note(f"{text}, or set encoding in the job's class" if "." in method else text)
 
 
 def _element_of(plan: nodes.Node, steps_left: int = STEPS_MAX) -> _Kind:

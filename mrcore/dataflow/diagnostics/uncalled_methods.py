@@ -15,8 +15,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
 _MAP = "rename it to map(self, record, ctx)"
-_SETUP = "rename it to setup(self, ctx), which runs before each map and reduce task; ctx.phase says which"
-_TEARDOWN = "rename it to teardown(self, ctx), which runs after each map and reduce task; ctx.phase says which"
+_SETUP = "rename it to setup(self, ctx), which runs before each map and reduce task; ctx.phase gives the kind of task"
+_TEARDOWN = (
+    "rename it to teardown(self, ctx), which runs after each map and reduce task; ctx.phase gives the kind of task"
+)
 _PARTITION = "rename it to partition(self, key, reducers)"
 REMEDIES = {
     "mapper": _MAP,

@@ -58,7 +58,9 @@ def Decimal(precision: int | None = None, scale: int = 0) -> TypeParameters:  # 
     if precision is not None:
         whole_number(precision, 1, "the precision of Decimal()")
     if whole_number(scale, 0, "the scale of Decimal()") >= len(DECIMALS):
-        raise UsageError(f"Decimal({precision}, {scale}): at most {len(DECIMALS) - 1} places fit: use mr.Float64")
+        raise UsageError(
+            f"Decimal({precision}, {scale}): at most {len(DECIMALS) - 1} decimal places are supported: use mr.Float64"
+        )
     return TypeParameters(DECIMALS[scale])
 
 

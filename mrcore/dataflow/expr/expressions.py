@@ -145,7 +145,7 @@ class Expr(NumberMethods, Operand):
 
         remedy = "use str.slice(), str.contains() or is_in(), or list.get() for an element of a list"
         remedy = remedy if self._rows is None else "to_list() returns the values, and first() the first one"
-        raise CallError(f"{show(self._calls)} has no items before the job runs: {remedy}")
+        raise CallError(f"{show(self._calls)} cannot be indexed before the job runs: {remedy}")
 
     def __repr__(self) -> str:
         return f"<Expr {show(self._calls)}>"
@@ -1785,11 +1785,11 @@ def _frame_length(window_size: Any) -> str | int:
     if isinstance(window_size, str) and window_size.endswith("i") and window_size[:-1].isdecimal():
         size = int(window_size[:-1])
         if not 0 < size <= INT_MAX:
-            raise UsageError(f"window_size={window_size!r}: it must be more than 0, and fit an int64")
+            raise UsageError(f"window_size={window_size!r}: the size must be more than 0, and fit in an int64")
         return size
     period = parse_period(window_size, "window_size")
     if max(period.months, period.length) <= 0:
-        raise UsageError(f"window_size={window_size!r}: it must be more than 0")
+        raise UsageError(f"window_size={window_size!r}: the size must be more than 0")
     return window_size if isinstance(window_size, str) else f"{period.microseconds}us"
 
 
@@ -1842,7 +1842,8 @@ def _names(method: str, arguments: Iterable[Any]) -> tuple[str, ...]:
             item for item in items if _is_type(item) and str(item).lower().startswith(("decimal", "json"))
         ]:
             raise UsageError(
-                f"{method}() cannot select the type {unsupported_types[0]}: name the columns, which schema lists"
+                f"{method}() cannot select the type {unsupported_types[0]}: name the columns instead; dataset.schema "
+                "lists them"
             )
         items = [f"{EACH}{_TYPES[cast_operation(item)]}" if _is_type(item) else item for item in items]
     if not items or not all(isinstance(item, str) for item in items):
@@ -1894,7 +1895,10 @@ def _typed_literal(value: Any, dtype: Any) -> Expr:
             number = number.quantize(Decimal(1).scaleb(-scale))
         return Expr(Lit(None, _literal(number).kind)) if value is None else lit(number)
     except (UsageError, ArithmeticError, ValueError):
-        remedy = "use a type of numbers, text, bools, dates or timestamps, and a value that fits it in 64 bits"
+        remedy = (
+            "dtype must be a numeric, text, bool, date or timestamp type, and the value must fit that type (numbers "
+            "have at most 64 bits)"
+        )
         raise UsageError(f"lit({value!r}, dtype={type_name(dtype)}): {remedy}") from None
 
 
@@ -1907,13 +1911,15 @@ def _literal(value: Any) -> Lit:
     if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
         literal = literal_of(value)
         if literal is None:
-            raise UsageError(f"{value!r} in an expression: {_DIGITS}")
+            raise UsageError(f"cannot use {value!r} in an expression: {_DIGITS}")
         return literal
     if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0:
         return _literal(value.item())
     if type(value) not in (bool, int, float, str, type(None)):
         refuse_uncalled(value)
-        raise UsageError(f"{value!r} in an expression: write a number, a str, bytes, a date, True, False or None")
+        raise UsageError(
+            f"cannot use {value!r} in an expression: write a number, a str, bytes, a date, True, False or None"
+        )
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
         raise UsageError(f"int out of int64 range in an expression: {value}: use a float, or a str for uint64")
     return Lit(value)
@@ -2068,7 +2074,7 @@ def all_of(method: str, conditions: Iterable[Any], constraints: Mapping[str, Any
         term for condition in conditions for term in (condition if isinstance(condition, list | tuple) else [condition])
     ]
     for text in [term for term in terms if isinstance(term, str)]:
-        remedy = ": a value goes to then()" if method == "when" else ""
+        remedy = ": pass the result value to then()" if method == "when" else ""
         raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}{remedy}")
     terms += [Expr(Col(name)) == value for name, value in constraints.items()]
     return functools.reduce(operator.and_, map(expression_of, [term for term in terms if term is not True] or [True]))

@@ -165,8 +165,8 @@ def misplaced(placeholder: Placeholder) -> UsageError:
     if isinstance(placeholder, Filtered | Reshaped):
         remedy = f"make it the only column of select(), or call {placeholder.method}() on the dataset"
     if top_k_list(placeholder) is not None:
-        remedy = "end an expression of agg() with it, and then use explode() or the methods of .list"
-    return UsageError(f"{placeholder.name} is not a value of one row: {remedy}")
+        remedy = "use it as the last call of an expression in agg(), and then use explode() or the methods of .list"
+    return UsageError(f"{placeholder.name} cannot be used where a per-row value is required: {remedy}")
 
 
 def placeholders_in(expression: Any) -> list[Placeholder]:

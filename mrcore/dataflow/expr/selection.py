@@ -195,7 +195,7 @@ def check_origin(rows: Node, expression: Expr) -> None:
     """
     if expression._rows is not None and _origin_of(expression._rows.plan) != _origin_of(rows):
         name = Expr(expression.unresolved).output_name
-        raise UsageError(f"{name!r} is a column of another dataset: join it, or write mr.col({name!r})")
+        raise UsageError(f"{name!r} is a column of another dataset: join the datasets, or write mr.col({name!r})")
     for text in [literal for literal in sorted(expression._texts) if literal in (schema_of(rows) or NO_COLUMNS)][:1]:
         warn(f"{text!r} is a text literal, not the column: write mr.col({text!r}), or mr.lit({text!r}) for the text")
 
@@ -253,7 +253,10 @@ def _expanded(method: str, rows: Node, user_expression: Expr, keys: Collection[s
     expression = with_leaves(expression, combined)
     selectors = selectors_in(expression)
     if len(set(selectors)) > 1:
-        raise UsageError(f"{user_expression!r} has different sets of columns: write one expression for each column")
+        raise UsageError(
+            f"{user_expression!r} combines selectors for different sets of columns: write one expression for each "
+            "column"
+        )
     if not selectors:
         return [(name.replace(EACH, name_candidates[0]) if name_candidates else name, expression)]
     return [

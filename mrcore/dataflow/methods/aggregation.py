@@ -85,7 +85,7 @@ def aggregate(
         for leaf in [leaf for leaf in placeholders_in(result) if not isinstance(leaf, Aggregated)]:
             raise misplaced(leaf)
         for leaf in [leaf for leaf in aggregates_in(result) if leaf.is_window]:
-            raise UsageError(f"{name}: {leaf.name} has a value for each row: {_OF_ROWS_REMEDY}")
+            raise UsageError(f"{name}: {leaf.name} has a value for each row, not for each group: {_OF_ROWS_REMEDY}")
     rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
     builder = _Parts(rows, [*keys, *results])
     outputs = {name: builder.result_of(name, result) for name, result in results.items()}
@@ -255,10 +255,10 @@ class _Parts:
         aggregates: aggregate objects such as ``mr.sum("v")``, by output column.
     """
 
-    def __init__(self, rows: Rows, taken: Sequence[str]) -> None:
+    def __init__(self, rows: Rows, reserved_names: Sequence[str]) -> None:
         self._plan = rows.plan
         self._schema = schema_of(rows.plan)
-        self._taken = (*taken, *(self._schema or ()))
+        self._taken = (*reserved_names, *(self._schema or ()))
         self.inputs: dict[str, Expr] = {}
         self.aggregates: dict[str, Any] = {}
         self._names: dict[Any, str] = {}  # the column of each input and aggregate added so far, for reuse
@@ -301,7 +301,7 @@ class _Parts:
                 if kind != "json" or self._is_valid(when(is_null).then(values)):
                     return has_value.then(self._of(method, values))
                 if not self._plan.is_bounded:
-                    remedy = f"mr.{method}(COLUMN) takes values of JSON, and skips nulls"
+                    remedy = f"use mr.{method}(COLUMN), which accepts JSON values but skips nulls"
                     raise UsageError(f"{placeholder.name} is not defined for lists and objects in a stream: {remedy}")
                 return call("list.if_present", self._of(method, values), has_value.then(0))
             case "implode":

@@ -39,7 +39,7 @@ def reader_of(dataset: Dataset[Any]) -> Any:
     arrow = import_pyarrow("An Arrow stream")
     rows = as_rows(dataset.plan)
     if not rows.is_bounded:
-        raise UsageError("a dataset that follows files has no end: remove follow=True to read the current contents")
+        raise UsageError("a dataset that follows files is unbounded: remove follow=True to read the current contents")
     columns = columns_of(rows)
     if columns is None:
         return dataset.to_arrow().to_reader()

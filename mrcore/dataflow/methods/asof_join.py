@@ -81,7 +81,9 @@ def join_asof(
             "before= and after="
         )
     if strategy != "backward" and delete is not None:
-        raise UsageError(f"join_asof(strategy={strategy!r}) cannot take delete=, which ends a version: use 'backward'")
+        raise UsageError(
+            f"join_asof(strategy={strategy!r}) cannot take delete=: use strategy='backward', or remove delete="
+        )
     grace_us = TIME_MAX if grace is None else parse_duration(grace, "grace")
     keys = [(*side_by, *side_on) for side_by, side_on in zip(by, on, strict=True)]
     names = [OperandColumns(METHOD, rows).names for rows in inputs]  # raises if the columns are unknown
@@ -120,7 +122,10 @@ def join_asof(
     by_columns = [_equal_keys((left, right), pair) for pair in zip(*by, strict=True)]
     left_on, right_on = _times((left, right), times)
     if left.field(left_on).column.type in ("string", "binary") and (strategy == "nearest" or tolerance is not None):
-        raise UsageError(f"join_asof(): {times[0]!r} is text, which has no distances: convert it with timestamp()")
+        raise UsageError(
+            f"join_asof(): {times[0]!r} is text, but strategy='nearest' and tolerance= need numbers or times: "
+            "convert the column with timestamp()"
+        )
     distance = None if tolerance is None else _distance(tolerance, left, left_on, times[0])
     right_by = tuple([name for _, name in by_columns])
     # The operator treats null as an ordinary key, so remove the right rows that have a null key or time.

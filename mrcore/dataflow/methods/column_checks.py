@@ -120,7 +120,7 @@ def refuse_arrow_value(plan: Node, name: str) -> None:
         field_hint = next(
             (f"use a field, such as {field!r}, or " for field in schema if field.startswith(f"{name}.")), ""
         )
-        example = f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
+        example = f"with_columns(key=key) after defining: def key(row) -> str: return str(row[{name!r}])"
         raise _not_scalar(name, f"{field_hint}convert it with a function, as in {example}")
 
 
@@ -138,7 +138,9 @@ def order_of(
     """
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
     if not columns or len(descends) != len(columns) or any(map(is_misread_flag, descends)):
-        raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
+        raise UsageError(
+            f"{name}() needs at least one column, and either a single descending flag or one flag per column"
+        )
     types = key_types(plan)
     if types is not None:
         types |= {field.name: field.numbers for field in fields_of(plan) or () if field.numbers}

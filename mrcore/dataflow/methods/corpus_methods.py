@@ -137,7 +137,9 @@ class CorpusMethods:
         from mrcore.corpus.steps import Quality, field_of
 
         for name in sorted({"mark", "by"} & {*limits}):
-            raise UsageError(f"{name}= belongs to the output: write quality().write_like(path, {name}=...)")
+            raise UsageError(
+                f"{name}= is an option of the output, not of quality(): write quality().write_like(path, {name}=...)"
+            )
         word_list: Any = stop_words
         if isinstance(word_list, int) or (isinstance(word_list, str) and word_list == "off"):
             limits["stop_words"] = word_list
@@ -397,7 +399,7 @@ class CorpusMethods:
         plan = _bounded(self._plan, "stats")
         items = maker_of(plan)
         if isinstance(items, nodes.Items) and items.items and isinstance(items.items[0], int | float):
-            raise UsageError(f"stats() measures texts: {FOR_NUMBERS}")
+            raise UsageError(f"stats() measures texts, but the elements are numbers: {FOR_NUMBERS}")
         if isinstance(plan, nodes.Apply | nodes.Items) and schema_of(plan) is None and element_type(plan) is None:
             plan = nodes.Apply(plan, "map", measured)
         end = ended(plan, stats_step(field, by, tokens, special_as_text))
@@ -646,7 +648,7 @@ def _bounded(plan: nodes.Node, method: str) -> nodes.Node:
     """Returns ``plan``, or raises a ``UsageError`` that names ``method`` if the plan is a stream."""
     if not plan.is_bounded:
         raise UsageError(
-            f"{method}() needs all documents, which a stream never has: read the files without follow=True"
+            f"{method}() needs all documents, but a stream is unbounded: read the files without follow=True"
         )
     return plan
 

@@ -28,7 +28,10 @@ def words_of_rows(name: str, rows: Node, column: object, by: object, keys: KeyEx
     if column is None and columns is not None and len(columns) == 1:
         column = columns[0].name
         if name == "ngrams" and column == WORD.name:
-            raise UsageError("ngrams() cannot follow a step on single words: to drop words first, use stop_words=")
+            raise UsageError(
+                "ngrams() needs the original text, but these rows are already split into words: to drop words "
+                "first, use stop_words="
+            )
     names = (by,) if isinstance(by, str) else tuple(by) if isinstance(by, list | tuple) else (by,)
     if not isinstance(column, str) or not all(isinstance(key, str) for key in names):
         raise UsageError(f"{name}() of rows needs the names of columns, as in {example}")

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 # The remedy for calling each method of pairs on rows.
 _FOR_ROWS = {
-    "keys": "columns lists their names, and field('column') gives the values of one column",
+    "keys": ".columns lists the column names, and field('column') gives the values of one column",
     "values": "write field('column') for one column, or map(lambda row: tuple(row.values()))",
     "map_values": "write with_columns(v=mr.col('v') + 1), or call key_by() first",
     "flat_map_values": "write explode('column'), or call key_by() first",
@@ -43,7 +43,7 @@ def check_pairs(method: str, plan: Node) -> None:
 def check_bounded(method: str, plan: Node, remedy: str) -> None:
     """Raises a ``UsageError`` that names ``method`` and suggests ``remedy`` if the plan is a stream."""
     if not plan.is_bounded:
-        raise UsageError(f"{method}() needs all elements, which a stream never has: remove follow=True, or {remedy}")
+        raise UsageError(f"{method}() needs all elements, but a stream is unbounded: remove follow=True, or {remedy}")
 
 
 def with_values_mapped(plan: Node, function: Any, flattens: bool) -> Node:
@@ -65,7 +65,9 @@ def sorted_elements(plan: Node, method: str, key: Any, descending: object) -> No
         remedy = "for a column, write sort('column') or top_k(n, by='column')"
         raise UsageError(f"the key of {method}() must be a function, got {key!r}: {remedy}")
     if not isinstance(descending, int):
-        raise UsageError(f"{method}() with a function has one direction: write True or False, got {descending!r}")
+        raise UsageError(
+            f"{method}() with a key function sorts in only one direction: write True or False, got {descending!r}"
+        )
     return nodes.SortBy(plan, None if key is None else function_of(method, key), bool(descending))
 
 
@@ -75,7 +77,7 @@ def cogrouped(plans: Sequence[Node], how: str = "") -> Node:
     for plan in plans:
         if how != "cross":
             check_pairs(method, plan)
-        check_bounded(method, plan, "make rows with named(), and join these")
+        check_bounded(method, plan, "convert the elements to rows with named(), and join the rows")
     return nodes.CoGroup(tuple(plans), how)
 
 
@@ -119,7 +121,7 @@ def aggregate_of(function: Any) -> Any:
 def only_value(method: str, results: Sequence[Any], default: Any) -> Any:
     """Returns the single result of a :func:`reduced` plan, or else ``default``. Raises if that is ``...``."""
     if not results and default is ...:
-        raise UsageError(f"{method}() of an empty dataset has no result: pass default=None, or another value for it")
+        raise UsageError(f"{method}() of an empty dataset has no result: pass default=None, or another default value")
     return results[0] if results else default
 
 

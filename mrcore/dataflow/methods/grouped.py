@@ -106,7 +106,7 @@ class Grouped(Generic[DatasetT]):
         from mrcore.dataflow.diagnostics.guesses import CallError
 
         name = column if isinstance(column, str) else "column"
-        raise CallError(f"a grouped dataset has no items: write agg(mr.col({name!r}).sum())")
+        raise CallError(f"a grouped dataset cannot be indexed: write agg(mr.col({name!r}).sum())")
 
     def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns one row per group: the key columns, then one column for each aggregate.
@@ -497,7 +497,10 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
                 )
             check_column(column, types, is_counted=is_passed_through, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
-                raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
+                raise UsageError(
+                    f"cannot infer a type, because there is no value of {column!r} in the first MiB: declare its "
+                    f"type {_as_floats(column)}"
+                )
             if types is not None and row_aggregate.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 remedy = why_text_in(plan, column) or "convert it with cast(float)"
                 if types[column] in ("date", "timestamp"):

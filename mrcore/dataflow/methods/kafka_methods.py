@@ -251,7 +251,7 @@ def _with_attributes(
     from mrcore.dataflow.methods.row_methods import column
 
     if delete is not None and not form.key:
-        raise UsageError("write_kafka(delete=...) needs key=, which says what a tombstone deletes")
+        raise UsageError("write_kafka(delete=...) needs key=, because a Kafka tombstone deletes by key")
     rows = dataset if columns_of(dataset.plan) is not None else dataset._rows(needs_types=True)
     if columns_of(rows.plan) is None:
         raise no_columns("write_kafka", rows.plan)
@@ -287,7 +287,10 @@ def _with_attributes(
     for name, source in sources.items():
         value, kind = resolve("headers", source)
         if name == HEADERS and kind not in ("string", "json"):
-            raise UsageError(f"write_kafka(headers={source!r}) has the type {kind}: for one header, put it in a list")
+            raise UsageError(
+                f"write_kafka(headers={source!r}) has the type {kind}, but a column that holds all headers must be "
+                "string or json: to send the column as one header, put its name in a list"
+            )
         attributes[name] = value
         if isinstance(source, str):
             excluded.add(source)
@@ -295,7 +298,10 @@ def _with_attributes(
     if form.format == "text" and isinstance(timestamp, str) and len({*value_columns} - {*form.key}) > 1:
         value_columns = [name for name in value_columns if name in form.key or name != timestamp]
     if not value_columns:
-        raise UsageError("write_kafka() has no column left for the value: to keep one, write mr.col(...) in headers=")
+        raise UsageError(
+            "write_kafka() has no column left for the value: to keep a header column in the message value too, "
+            "write mr.col(...) in headers="
+        )
     return rows.select(*map(column, value_columns), *[value.alias(name) for name, value in attributes.items()])
 
 
@@ -337,7 +343,10 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
         form = form._replace(text_column=value_columns[0])
     for name in (*form.key, form.text_column or ""):
         if not _is_plain(name):
-            raise UsageError(f"write_kafka() cannot pick a column with a quote or an escape: {name!r}: rename() it")
+            raise UsageError(
+                f"write_kafka() cannot use column {name!r} as the key or the text, because its name contains a quote "
+                "or an escape: rename() it"
+            )
     return dataset, form
 
 

@@ -81,7 +81,7 @@ def interval_join(join: nodes.Join, before: Any, after: Any, name: Any, *, keeps
     before_us = _signed_duration(before, "before")
     after_us = _signed_duration(after, "after")
     if before_us + after_us < 0:
-        raise UsageError(f"join(before={before!r}, after={after!r}): the interval is empty: make one of them larger")
+        raise UsageError(f"join(before={before!r}, after={after!r}): the interval is empty: increase before= or after=")
     _check_same_kind("join", join.left, join.right)
     sides = _with_common_keys((join.left, join.right), (join.left_on, join.right_on))
     keyed = keyed_node(
@@ -159,7 +159,9 @@ def _with_common_keys(sides: Sequence[Node], keys: Keys) -> list[tuple[Node, Seq
 def check_stream_join(left: Node, right: Node, how: str, *, is_refreshed: bool, name: Any) -> None:
     """Checks a stream join that has no time bounds. Only a stream on the left with a table on the right can run."""
     if is_refreshed and not right.is_bounded:
-        raise UsageError("join(refresh=) reads a table again, but the right side is a stream: remove its follow=True")
+        raise UsageError(
+            "join(refresh=) reloads a table, but the right side is a stream: remove follow=True from the right side"
+        )
     if not left.is_bounded and not right.is_bounded:
         raise UsageError(
             "a join of two streams without a bound would keep all rows forever: pass before= and after=, as in "
@@ -169,11 +171,14 @@ def check_stream_join(left: Node, right: Node, how: str, *, is_refreshed: bool, 
         raise UsageError("cannot join a table with a stream: write stream.join(table), with the stream on the left")
     if how not in ("inner", "left", "semi", "anti"):
         raise UsageError(
-            f"how={how!r} needs all rows of the stream, which has no end: join a table with 'inner', 'left', "
+            f"how={how!r} needs all rows of the stream, which is unbounded: join a table with 'inner', 'left', "
             "'semi' or 'anti'"
         )
     if name is not None:
-        note(f"name={name!r} has no effect on a join with a table, which has no state to find in an upgrade: remove it")
+        note(
+            f"name={name!r} has no effect on a join with a table, because such a join has no state to restore after "
+            "an upgrade: remove name="
+        )
 
 
 def is_by_event_time(sides: Sequence[Node], on: Sequence[str]) -> bool:
@@ -230,7 +235,7 @@ def _timed_by(rows: Dataset[Any], column: str) -> Node:
     for origin in timed_origins(rows.plan):
         if isinstance(origin, nodes.EventTime):
             raise UsageError(
-                f"join_asof(on={column!r}) of a stream needs its event time, but that was set by "
+                f"join_asof(on={column!r}) of a stream must search by the event time, but the event time was set by "
                 f"with_time({origin.clock.time!r}): compute {column!r} first, and call with_time({column!r})"
             )
     if _is_number(rows.plan, column):

@@ -21,7 +21,7 @@ def piped(plan: Node, command: object, env: object, timeout: object, check: obje
         UsageError: an argument is invalid, or the dataset is a stream.
     """
     if not plan.is_bounded:
-        raise UsageError("pipe_through() needs input that ends, and a stream's never does: use map_batches()")
+        raise UsageError("pipe_through() needs bounded input, but a stream is unbounded: use map_batches()")
     words = _words_of(command)
     env = {} if env is None else env
     if not isinstance(env, Mapping) or not all(map(_is_variable, env, env.values())):
@@ -54,7 +54,9 @@ def _words_of(command: object) -> tuple[str, ...]:
         hint = ": for a function, call map_partitions()" if callable(command) else ""
         raise UsageError(f"pipe_through() needs a command as a str or a list of words, got {command!r}{hint}")
     if not words or not words[0] or any("\0" in word for word in words):
-        raise UsageError(f"pipe_through() needs the name of a program, and words without NUL, got {command!r}")
+        raise UsageError(
+            f"pipe_through() needs the name of a program, and arguments without NUL characters, got {command!r}"
+        )
     return tuple(words)
 
 

@@ -32,7 +32,9 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
     value_columns = remaining if values is None else value_columns
     if len(by) != 1 or keys is value_columns or not keys or not value_columns or function not in (None, *FUNCTIONS):
         functions = f"aggregate_function may be one of {', '.join(FUNCTIONS)}"
-        raise UsageError(f"pivot() needs one column to spread, and index= or values=; {functions}")
+        raise UsageError(
+            f"pivot() needs one column whose values become the new columns, and index= or values=; {functions}"
+        )
     # type-check first, so that an error names the user's column and is raised before any job runs.
     if function in ("sum", "mean", "median"):
         rows.select([getattr(column(value_column), function)() for value_column in value_columns])
@@ -42,7 +44,10 @@ def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) 
     if len(pivot_values) * len(value_columns) > COLUMNS_MAX:
         raise UsageError(f"pivot() of {by[0]!r} would make more than {COLUMNS_MAX:,} columns: use group_by() instead")
     if function is None and rows.group_by(*keys, *by).len(count).filter(column(count) > 1).take(1):
-        raise UsageError("pivot() has several values for one cell: pass aggregate_function, such as 'sum' or 'first'")
+        raise UsageError(
+            "pivot() has several values for the same output row and column: pass aggregate_function, such as 'sum' "
+            "or 'first'"
+        )
     aggregates = []
     for value_column, value in [(value_column, value) for value_column in value_columns for value in pivot_values]:
         matches_value = as_key(rows.plan, by[0]).is_null() if value is None else all_of("pivot", (), {by[0]: value})
@@ -112,5 +117,8 @@ def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:
     if not keys or any(f"{name}.{key}" in schema or f"{origin.column.name}.{key}" in dotted_names for key in unlisted):
         keys = [*all_keys, *keys]
     if not keys:
-        raise UsageError(f"unnest(): column {name!r} has no known fields: it must hold objects, as they were read")
+        raise UsageError(
+            f"unnest(): column {name!r} has no known fields: the column must hold objects that are unchanged since "
+            "they were read"
+        )
     return {key: dotted[key] if key in dotted else column(name).struct.field(key) for key in keys}

@@ -95,7 +95,7 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
     for old in names:
         new = mapping(old) if callable(mapping) else mapping.get(old, old)
         if not isinstance(new, str) or new in old_by_new:
-            raise UsageError(f"cannot rename {old!r} to {new!r}: each column needs a str that no other column has")
+            raise UsageError(f"cannot rename {old!r} to {new!r}: the new name must be a str, and must be unique")
         old_by_new[new] = old
     return with_only("rename", rows, old_by_new)
 
@@ -167,7 +167,7 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
         raise UsageError("unique() needs at least one column: omit subset for all columns")
     if not rows.plan.is_bounded:
         if keep == "none" or maintain_order:
-            raise UsageError("unique() of a stream takes neither keep='none' nor maintain_order: remove that")
+            raise UsageError("unique() of a stream takes neither keep='none' nor maintain_order: remove the argument")
         aggregates = [
             column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys
         ]

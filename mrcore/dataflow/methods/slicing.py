@@ -58,7 +58,9 @@ def _checked(method: str, rows: Rows) -> nodes.Node:
     JSON keys outside the schema are dropped, as by ``drop()``.
     """
     if not rows.plan.is_bounded:
-        raise UsageError(f"{method}() cannot number a stream, whose files have no order among them: remove follow=True")
+        raise UsageError(
+            f"{method}() cannot number a stream, because its files have no defined order: remove follow=True"
+        )
     if schema_of(rows.plan) is None:
         check_one_schema(method, rows.plan)
         remedy = "call it before map(), or declare them with named()"

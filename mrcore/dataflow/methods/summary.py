@@ -28,10 +28,13 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     if not column_names("describe", rows.plan):
         raise UsageError("describe() needs columns, and the input has none: declare them with types=")
     if not rows.plan.is_bounded:
-        raise UsageError("describe() needs all rows, and a stream has no end: remove follow=True")
+        raise UsageError("describe() needs all rows, but a stream is unbounded: remove follow=True")
     percentiles = list(flattened([percentiles]))
     if not all(isinstance(fraction, int | float) for fraction in percentiles):
-        raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")
+        raise UsageError(
+            f"describe() needs percentiles from 0 to 1, got {percentiles!r}: to describe only some columns, select() "
+            "the columns first"
+        )
     if durations := [column(name) for name in rows.columns if is_timedelta(rows.plan, name)]:
         rows = rows.with_columns([duration.dt.total_seconds(fractional=True) for duration in durations])
     columns = described_columns(rows)

@@ -24,11 +24,14 @@ def with_partition_function(plan: Node, function: Any) -> Node:
     function = function_of(MAP_PARTITIONS, function)
     if _is_stream(plan):
         raise UsageError(
-            "map_partitions() needs partitions that end, and those of a stream never do: use map() or map_batches(), "
-            "and open the model or connection in a function with @functools.cache"
+            "map_partitions() needs bounded partitions, but a stream is unbounded: use map() or map_batches(), and "
+            "open the model or connection in a function with @functools.cache"
         )
     if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
-        raise UsageError(f"map_partitions() got the async function {function.__name__}: call asyncio.run() in a def")
+        raise UsageError(
+            f"map_partitions() cannot run the async function {function.__name__}: wrap it in a regular function that "
+            "calls asyncio.run()"
+        )
     return nodes.Apply(plan, MAP_PARTITIONS, function)
 
 
@@ -41,11 +44,11 @@ def with_job(plan: Node, job_or_class: MapReduce | type[MapReduce], reducers: in
     check_job_reducers(reducers)
     if _is_stream(plan):
         raise UsageError(
-            f"map_reduce() needs all elements, which a stream never has: {name}: remove follow=True, or use flat_map() "
-            "and reduce_by_key()"
+            f"map_reduce() needs all elements, but a stream is unbounded: {name}: remove follow=True, or use "
+            "flat_map() and reduce_by_key()"
         )
     if job.resources:
-        warn(f"{name}.resources does not apply to a step: pass executor=mr.Local(resources=...) to the action")
+        warn(f"{name}.resources has no effect in map_reduce(): pass executor=mr.Local(resources=...) to the action")
     return steps_of(job, _decoded(plan, job.encoding), is_map_only=reducers == 0, partitions=reducers or None)
 
 

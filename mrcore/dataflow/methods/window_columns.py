@@ -61,7 +61,7 @@ def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     leaves = [leaf for value in expressions.values() for leaf in placeholders_in(value)]
     first = next(leaf for leaf in leaves if isinstance(leaf, Aggregated))
     if not rows.plan.is_bounded:
-        raise UsageError(f"{first.name} needs all rows, and a stream has no end: use group_by().agg().changes()")
+        raise UsageError(f"{first.name} needs all rows, but a stream is unbounded: use group_by().agg().changes()")
     operands = OperandColumns(first.method, rows, expressions)
     windows = _Windows(operands)
     inner_fields = {field.name for field in (schema_of(rows.plan) or NO_COLUMNS).inner}

@@ -93,7 +93,10 @@ class Windowed:
             columns, computed
         )
         if {*groups._by} & {*BOUNDS}:
-            raise UsageError(f"group_by{groups._by!r}: name each column once, and none of {', '.join(BOUNDS)}")
+            raise UsageError(
+                f"group_by{groups._by!r}: name each column once, and do not use the names that window() adds: "
+                f"{', '.join(BOUNDS)}"
+            )
         return groups
 
     def late(self) -> Dataset[Any]:
@@ -189,7 +192,9 @@ class WindowGroups(Grouped[Any]):
         _check_names(results)
         groups = super()._group_node(plan, results)
         if conflicting := [aggregate for aggregate in groups.aggregates if {*aggregate.columns} & {*BOUNDS}]:
-            raise UsageError(f"{conflicting[0]}: window() adds a column of that name: rename yours first with select()")
+            raise UsageError(
+                f"{conflicting[0]}: window() adds a column of that name: rename the input column first with select()"
+            )
         if isinstance(windows, Sessions):  # sessions are sorted by their end, regardless of their start
             rows: Node = InSessions(groups.input, groups.by, windows.gap, *self._when, name=self._name)
             return GroupBy(rows, (*BOUNDS[::-1], *groups.by), groups.aggregates, shown=(*BOUNDS, *groups.by))

@@ -104,7 +104,7 @@ class ListMethods(Namespace):
         return self.get(index)
 
     def __iter__(self) -> NoReturn:
-        raise UsageError("an expression has no elements until a job runs: explode() gives a row for each")
+        raise UsageError("an expression has no elements until a job runs: explode() gives a row for each list element")
 
     def first(self) -> Expr:
         """The first element; null if there is none.
@@ -326,7 +326,10 @@ class SplittingMethods(Namespace):
             ['docs', 'guides', 'cli.md']  cli.md
         """
         if not strict:
-            raise UsageError("str.split(strict=False): a faulty pattern is always an error: remove strict=")
+            raise UsageError(
+                "str.split(strict=False) is not supported, because an invalid pattern is always an error: remove "
+                "strict="
+            )
         if not literal:
             from mrcore.dataflow.namespaces.patterns import checked_pattern
 

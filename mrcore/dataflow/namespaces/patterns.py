@@ -23,9 +23,9 @@ def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> s
         UsageError: the pattern is not a constant str, or is invalid or unsupported.
     """
     if not isinstance(pattern, str):
-        remedy = "write it as a str, or use a function in with_columns()"
+        remedy = "write the pattern as a str, or use a function in with_columns()"
         if isinstance(pattern, Operand) and method in ("contains", "replace_all"):
-            remedy = f"add literal=True to search for the text of a column, {remedy}"
+            remedy = f"to search for another column's value as plain text, add literal=True; otherwise {remedy}"
         raise UsageError(f"str.{method}(): the pattern must be a constant str, not {type(pattern).__name__}: {remedy}")
     call_text = f"str.{method}({pattern[:_SHOWN_MAX]!r})"
     try:
@@ -34,7 +34,9 @@ def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> s
             return escaped(pattern)
         parsed = polars_pattern(pattern)
     except UnicodeEncodeError:
-        raise UsageError(f"{call_text}: the pattern has a lone surrogate, which no string has: remove it") from None
+        raise UsageError(
+            f"{call_text}: the pattern has a lone surrogate, which is not valid in UTF-8: remove that character"
+        ) from None
     except Invalid as error:
         literal_hint = "" if method.startswith("extract") else "; or add literal=True to search for the text itself"
         raise UsageError(f"{call_text}: invalid regular expression: {error}{literal_hint}") from error
@@ -45,8 +47,8 @@ def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> s
         ) from None
     if parsed.repeats_nothing and method != "contains":
         raise UsageError(
-            f"{call_text}: it repeats something that can match nothing, and libraries disagree on what that matches: "
-            "make the repeated part match at least one character, as in (a+)* instead of (a*)*"
+            f"{call_text}: the pattern repeats a part that can match the empty string, and regex libraries disagree "
+            "on the result: make the repeated part match at least one character, as in (a+)* instead of (a*)*"
         )
     return pattern
 
@@ -144,7 +146,9 @@ class PatternMethods(Namespace):
             [{'parts': {'user': 'ann', 'host': 'example.com'}}]
         """
         if len(polars_pattern(checked_pattern("extract_groups", pattern)).names) == 1:
-            raise UsageError(f"str.extract_groups({pattern[:_SHOWN_MAX]!r}): it has no group: write (?P<name>...)")
+            raise UsageError(
+                f"str.extract_groups({pattern[:_SHOWN_MAX]!r}): the pattern has no group: write (?P<name>...)"
+            )
         return self._call("regex.extract_groups", pattern)
 
     def replace(self, pattern: str, value: str, *, literal: bool = False, n: int = 1) -> Expr:
@@ -184,11 +188,15 @@ class PatternMethods(Namespace):
         regex = checked_pattern(method, pattern, literal=literal)
         if not isinstance(value, str):
             raise UsageError(
-                f"str.{method}(): the value must be a constant str, not {type(value).__name__}: write '' to remove the "
-                "match, or replace_all(..., literal=True) for the text of a column"
+                f"str.{method}(): the replacement value must be a constant str, not {type(value).__name__}. To "
+                "remove the match, pass ''. To take the replacement from a column, use replace_all(..., "
+                "literal=True), which treats the pattern as plain text"
             )
         if value != value.encode(errors="ignore").decode():
-            raise UsageError(f"str.{method}(): the value has a lone surrogate, which no string can have: remove it")
+            raise UsageError(
+                f"str.{method}(): the replacement value has a lone surrogate, which is not valid in UTF-8: remove "
+                "that character"
+            )
         return self._call("regex.replace", regex, value.replace("$", "$$") if literal else value, limit)
 
     def _search(self, method: str, pattern: object, *, literal: bool, strict: bool) -> Expr:
