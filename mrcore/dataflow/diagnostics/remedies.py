@@ -233,7 +233,9 @@ ARGUMENTS = {
     "drop.columns drop.labels": "write drop('a', 'b')",
     "drop_nulls.how drop_nulls.thresh": "a row with any null is dropped: write other conditions with filter()",
     "group_by_dynamic.period group_by_dynamic.offset": "write with_time('ts').window(mr.Sliding('1h', '10m'))",
-    "forward_fill.limit backward_fill.limit": "write mr.coalesce(v, v.shift(1), v.shift(2)), or backward -1 and -2",
+    "forward_fill.limit backward_fill.limit": (
+        "write mr.coalesce(v, v.shift(1), v.shift(2)); to fill backward, shift by -1 and -2"
+    ),
     "sample.frac": "write fraction=",
     "sample.random_state": "write seed=",
     "sample.shuffle sample.with_replacement": "a sample has each row at most once, in input order: leave it out",

@@ -1952,7 +1952,7 @@ def coalesce(*values: Any) -> Expr:
     if len(values) == 1 and isinstance(values[0], list | tuple):
         return coalesce(*[col(item) if isinstance(item, str) else item for item in values[0]])
     for text in [value for value in values[:-1] if isinstance(value, str)]:
-        warn(f"coalesce({text!r}, ...) is always that text: write mr.col({text!r}) for the column")
+        warn(f"coalesce({text!r}, ...) always returns the literal text {text!r}: write mr.col({text!r}) for the column")
     operands = list(map(expression_of, values))
     if any(selectors_in(operand.unresolved) for operand in operands):
         return across("coalesce", operands, coalesce)._with_texts(values[-1])
