@@ -107,7 +107,9 @@ class RefusalLog:
     def refuse(self, index: int, reason: str | Exception) -> None:
         """Logs a refused row, or raises if ``skip_bad`` forbids it; see :meth:`mrcore.EpochRows.refuse`."""
         if not 0 <= index < self._row_count:
-            raise UsageError(f"refuse() got index {index}: {shown(self._sink)}: use 0 to {self._row_count - 1}")
+            raise UsageError(
+                f"refuse() got index {index}, which is invalid: {shown(self._sink)}: use 0 to {self._row_count - 1}"
+            )
         row = self._start + index + 1
         if row in self._refused:
             return

@@ -66,7 +66,7 @@ def _header_names(headers: object) -> tuple[str, ...]:
     names: Sequence[Any] = headers if isinstance(headers, list | tuple) else [headers]
     for name in names:
         if not isinstance(name, str) or not re.fullmatch(r"[\w-]+", name, re.ASCII):
-            raise UsageError(f"not the name of a header: {name!r}: write a list such as ['Server', 'WARC-Truncated']")
+            raise UsageError(f"invalid header name: {name!r}: write a list such as ['Server', 'WARC-Truncated']")
         if name in ("id", "url", "date", "text", "extraction"):
             raise UsageError(f"the header {name!r} has the name of another column: write {name.title()!r}")
     return tuple(dict.fromkeys(names))
@@ -90,7 +90,7 @@ def documents_in(
         UsageError: the files are CSV, or lines of text although a field is named.
     """
     if not user_paths:
-        raise UsageError("no reference documents: name their files")
+        raise UsageError("no reference documents were given: pass the paths of their files")
     if form in ("warc", "files"):
         return extracted(user_paths, form, all_files=all_files, raw=raw)
     paths = table_paths(user_paths, all_files=all_files)

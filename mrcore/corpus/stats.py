@@ -48,7 +48,7 @@ class Statistics:
         if key not in self.groups:
             if len(self.groups) * _GROUP_BYTES > self._memory:
                 problem = f"not enough memory for more than {len(self.groups):,} values of {self._step.by!r}"
-                raise BudgetError(f"{problem}: raise --memory, or group by a column that has fewer")
+                raise BudgetError(f"{problem}: raise --memory, or group by a column that has fewer distinct values")
             self.groups[key] = bytearray(8 * _COUNTERS), HyperLogLog()
         return self.groups[key]
 

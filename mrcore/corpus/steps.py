@@ -623,9 +623,15 @@ def dedup_step(
     ]
     rows = settings.setdefault("rows", max(sufficient_rows, default=1))
     if (bands := settings.setdefault("bands", max(1, HASHES // rows))) * rows > HASHES_MAX:
-        raise UsageError(f"{bands} bands of {rows} rows are more than {HASHES_MAX:,} hashes: lower one of them")
+        raise UsageError(
+            f"{bands} bands of {rows} rows need more than {HASHES_MAX:,} hashes, which is the limit: lower bands or "
+            "rows"
+        )
     if settings.get("clusters") == "components" and rows < _ROWS_LEAST:
-        raise UsageError(f"components need bands of {_ROWS_LEAST} rows or more, not {rows}: raise near or rows")
+        raise UsageError(
+            f"clustering by connected components needs bands of {_ROWS_LEAST} rows or more, got {rows}: raise near "
+            "or rows"
+        )
     return msgspec.structs.replace(step, near=float(near), **settings)
 
 

@@ -191,8 +191,8 @@ class TableReader:
         for actual, expected in itertools.zip_longest(self._file.schema, first):
             if actual is None or expected is None or not actual.equals(expected):
                 problem = (
-                    f"files with different schemas: {shown(self._span.path)} has {actual}, where the first has "
-                    f"{expected}"
+                    f"cannot combine files with different schemas: {shown(self._span.path)} has {actual}, but the "
+                    f"first file has {expected}"
                 )
                 raise InputError(f"{problem}: give them one schema first, with mrcore convert")
 
@@ -398,7 +398,10 @@ class TableWriter:
         self._in_folder = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
         schema = self._schema if self._in_folder < 0 else self._schema.remove(self._in_folder)
         if self._in_folder >= 0 and not schema.names:
-            raise UsageError(f"{job.partition_by!r} is the only column, so partitions would be empty: omit them")
+            raise UsageError(
+                f"cannot partition by {job.partition_by!r}: it is the only column, so the files would be empty: "
+                "write the output without partitioning"
+            )
         if kind in ("file", "stream"):
             self._file = (arrow.ipc.new_file if kind == "file" else arrow.ipc.new_stream)(file, schema)
         else:
@@ -453,7 +456,9 @@ class TableWriter:
         try:
             self._file.write_batch(rows if self._in_folder < 0 else rows.remove_column(self._in_folder))
         except arrow.ArrowInvalid as error:  # an Arrow file has only one dictionary for a column
-            raise InputError(f"cannot write these rows in their format: {error}: convert them to Parquet") from error
+            raise InputError(
+                f"cannot write the rows in the format of their input: {error}: convert them to Parquet"
+            ) from error
 
     def append(self, piece: BinaryIO) -> None:
         """Copies a piece that a task has written."""

@@ -361,9 +361,9 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
     def single_worker_reason(self) -> str:
         """A message that explains why the program needs a single worker, with the remedy; else empty."""
         if any(map(self.clock_of_ids, self.sources)):
-            return "distinct(within=) keeps its ids in one process: drop repeated events in process() instead"
+            return "distinct(within=) must track all ids in one process: drop repeated events in process() instead"
         if any(isinstance(operator, PythonAggregate) and operator.kind != "pairs" for operator in self.operators):
-            return "late() of sessions runs in one process: write the late rows from a stream of their own"
+            return "late() of session windows runs in one process: write the late rows from a separate stream"
         return ""
 
     @property

@@ -82,7 +82,9 @@ class Generations:
         """The current contents of ``STREAM``."""
         notes = self._notes.read()
         if notes is None or notes.id != self.live.stream:
-            raise CorruptionError(f"the live part of a view is missing: {shown(self.folder)}: {_ANEW}")
+            raise CorruptionError(
+                f"the part of the view that its stream writes is missing: {shown(self.folder)}: {_ANEW}"
+            )
         return notes
 
     @property

@@ -70,7 +70,7 @@ class WordKeys:
         try:
             return str.encode(key)
         except (TypeError, UnicodeEncodeError):
-            raise UsageError(f"invalid word: {key!r}: use bytes or str") from None
+            raise UsageError(f"invalid key: {key!r}: the keys of this view are words, so use bytes or str") from None
 
     bound = whole
     prefix = whole
@@ -123,7 +123,7 @@ class PairKeys:
             if type(value) in (Decimal, datetime.time, datetime.timedelta):
                 raise UsageError(
                     f"a view in a directory cannot have a {type(value).__name__} in its keys: {key!r}: "
-                    "write str(x) for it"
+                    "convert the value with str(x)"
                 )
         # Otherwise ((None, None), None) would have the bytes of (None, (None, None)).
         if None in values and isinstance(key, tuple) and values.count(None) > key.count(None):
@@ -183,7 +183,7 @@ class RowKeys:
         values = list(key) if type(key) is tuple else [key]
         if len(values) > len(self._names):
             names = ", ".join(self._names) or "none"
-            raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
+            raise UsageError(f"key has {len(values)} values, which is too many: {key!r}: the key columns are {names}")
         for index, value in enumerate(values):
             if value is not None and (type(value) is not self._classes[index] or type(value) is Decimal):
                 values[index] = self._converted(index, value)

@@ -167,7 +167,9 @@ class _Groups:
                     results += convert(columns)
             except OverflowError as error:
                 name = names[error.args[0]] if isinstance(error.args[0], int) else error.args[0]
-                raise MrcoreError(f"view value out of range: {name}: read its column as floats") from error
+                raise MrcoreError(
+                    f"a value of the view is out of range for its type: {name}: read the input column as floats"
+                ) from error
             self._readers[names] = reader
         return results
 

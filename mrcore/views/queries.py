@@ -230,7 +230,10 @@ def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
     types = _types_of_key(moment, len(texts))
     if len(texts) > len(types):
         names = ", ".join(form.key) if form.columns else f"{len(types)} in this view"
-        raise UsageError(f"key has {len(texts)} values: the key columns are {names or 'none'}: give no more than these")
+        raise UsageError(
+            f"key has {len(texts)} values, which is too many: the key columns are {names or 'none'}: give at most "
+            "one value for each"
+        )
     if question.prefix is not None and (kind := types[len(texts) - 1]) not in ("string", "binary"):
         raise UsageError(f"prefix needs a text column, got type {kind}: give the value as key")
     values = tuple([value_of_text(kind, text) for kind, text in zip(types, texts, strict=False)])
@@ -273,4 +276,6 @@ def _behind_cursor(after: str) -> bytes:
             raise ValueError(after)
         return bytes.fromhex(after[1:]) + b"\0" if after else b""
     except ValueError:
-        raise UsageError(f"after={shown(after[:100])}: pass the next value of the previous response") from None
+        raise UsageError(
+            f"after={shown(after[:100])} is not a valid page cursor: pass the 'next' value of the previous response"
+        ) from None

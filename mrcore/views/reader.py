@@ -202,8 +202,8 @@ class ServedView:
         covers_cut = live is not None and live.stream == current.stream.id and live.since <= cut <= live.epoch
         if live is None or not covers_cut or any(part.first <= cut < part.last for part in live.parts):
             raise _Gone(
-                f"the live part of a view is missing: {shown(os.path.dirname(self._live.path))}: restore the state of "
-                "its stream, or write the view again for a new stream, with overwrite=True"
+                f"the part of the view that its stream writes is missing: {shown(os.path.dirname(self._live.path))}: "
+                "restore the stream's state, or write the view again for a new stream, with overwrite=True"
             )
         return [part for part in live.parts if part.first > cut]
 

@@ -158,21 +158,30 @@ class NewVersion:
         notes = self._stream and notes_of(self._stream.folder, self._stream.notes.id)
         if self._stream is not None and notes is not None:
             if notes.rank and current is not None and is_replaced(notes, current):
-                raise UsageError(f"the cut's stream was replaced by a newer one: {where}: take a cut of that stream")
+                raise UsageError(
+                    f"the stream whose cut() this job reads was replaced by a newer one: {where}: call cut() on the "
+                    "newer stream"
+                )
             is_same_stream = current is not None and current.stream is not None and current.stream.id == notes.id
             served_epoch = (
                 current.cut.epoch if is_same_stream and current is not None and current.cut is not None else 0
             )
             if self._stream.cut.epoch not in notes.cuts or self._stream.cut.epoch < served_epoch:
-                raise UsageError(f"the cut is superseded by later ones: {where}: take a new cut")
+                raise UsageError(
+                    f"the cut() that this job reads is superseded by a later one: {where}: call cut() on the stream "
+                    "again"
+                )
             if is_same_stream or notes.rank:
                 return current
         if current is not None and not self._overwrite:
             if current.stream is not None:
                 problem = (
-                    f"the view has {'a' if notes is None else 'another'} stream, whose rows it would lose: {where}"
+                    f"{'a' if notes is None else 'another'} stream writes to this view, and this job would discard "
+                    f"its rows: {where}"
                 )
-                raise OutputExistsError(f"{problem}: read upto() a cut of that stream, or pass overwrite=True")
+                raise OutputExistsError(
+                    f"{problem}: read the input with upto(stream.cut()) of that stream, or pass overwrite=True"
+                )
             if current.name != self._name:
                 raise OutputExistsError(f"the view {current.name!r} already exists: {where}: pass overwrite=True")
         return current
@@ -208,7 +217,9 @@ def notes_of(folder: bytes, stream: str) -> StreamNotes:
     """
     notes = read_document(os.path.join(folder, STREAM), StreamNotes)
     if notes is None or notes.id != stream:
-        raise UsageError(f"the cut's stream no longer exists: {shown(folder)}: take a cut of a running stream")
+        raise UsageError(
+            f"the stream whose cut() this job reads no longer exists: {shown(folder)}: call cut() on a running stream"
+        )
     return notes
 
 

@@ -67,7 +67,7 @@ def unpack(data: bytes) -> Any:
     try:
         return msgspec.msgpack.decode(data, ext_hook=_extension)
     except (msgspec.MsgspecError, ValueError, TypeError, KeyError, ArithmeticError, RecursionError) as error:
-        raise CorruptionError("a value of a view does not parse: write the view again") from error
+        raise CorruptionError("a value stored in the view cannot be parsed: write the view again") from error
 
 
 def _extension(code: int, data: memoryview) -> Any:

@@ -177,7 +177,7 @@ class Watermarks:
     def find(self, partition: str) -> int:
         """Adds a new partition, and returns the stream's watermark as the lower bound for its own."""
         if partition in self._states:
-            raise ValueError(f"partition {partition!r} was found before")
+            raise ValueError(f"partition {partition!r} was already added")
         self.put(partition, "waiting", TIME_MIN)
         return self.combined
 

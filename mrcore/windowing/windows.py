@@ -103,7 +103,10 @@ class Sliding:
         size_period = period_of(self.size)
         slide_period = period_of(self.every)
         if bool(size_period.months) != bool(slide_period.months):
-            raise UsageError(f"{self}: months have no fixed length: write both in months, or both in days, as in '30d'")
+            raise UsageError(
+                f"{self}: months have no fixed length: write both the size and every= in months, or both in days, as "
+                "in '30d'"
+            )
         if slide_period.months > size_period.months or slide_period.length > size_period.length:
             raise UsageError(f"{self}: events between windows would be dropped: set every= to at most the size")
 
@@ -169,7 +172,10 @@ def _offset(offset: str | Timedelta, every: int | Period) -> int | Period:
     """Parses a window offset: a period if it has months, and otherwise microseconds."""
     period = parse_period(offset, "offset")
     if period.months and not period_of(every).months:
-        raise UsageError(f"offset={offset!r}: only windows of months move by months: write days, such as '30d'")
+        raise UsageError(
+            f"offset={offset!r}: an offset in months needs windows that are measured in months: write days, such as "
+            "'30d'"
+        )
     return period.with_whole_days() if period.months else period.length
 
 

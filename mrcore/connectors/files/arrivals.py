@@ -118,11 +118,11 @@ class Arrivals:
         unsettled: the number of files that are not ready to be read yet.
     """
 
-    def __init__(self, known: KnownFiles, at_work: AtWork, rules: Rules) -> None:
+    def __init__(self, known_files: KnownFiles, active_partitions: AtWork, rules: Rules) -> None:
         self.gaps = 0
         self.unsettled = 0
-        self._known = known
-        self._at_work = at_work
+        self._known = known_files
+        self._at_work = active_partitions
         self._rules = rules
         # By path: the idle timer, and when the file was first seen.
         self._waiting: dict[bytes, tuple[IdleTimer, float]] = {}

@@ -58,7 +58,7 @@ class AtWork:
     """
 
     def __init__(
-        self, known: KnownFiles, wake_up: WakeUp, ended: dict[bytes, Position], olddirs: Sequence[bytes] = ()
+        self, known_files: KnownFiles, wake_up: WakeUp, ended: dict[bytes, Position], olddirs: Sequence[bytes] = ()
     ) -> None:
         self.has_early_end = False
         self.emptied = 0
@@ -70,7 +70,7 @@ class AtWork:
         self.descriptors = Descriptors()
         self.writers = Writers()
         self.renamed = RenamedLogs(self.writers, self.descriptors, olddirs)
-        self._known = known
+        self._known = known_files
         self._wake_up = wake_up
         self._doubted: set[bytes] = set()  # logs for which a skipped copy was already reported
 
@@ -137,8 +137,9 @@ class AtWork:
         if lineage.origin not in self._doubted:
             self._doubted.add(lineage.origin)
             note(
-                f"skipped as a copy: {os.fsdecode(path)}: the log starts with the same bytes, as after logrotate's "
-                "'copy'. If the log was truncated and got the same rows again, read the rotated files with a batch job"
+                f"skipped as a copy: {os.fsdecode(path)}: the followed log starts with the same bytes as this file, "
+                "as happens with logrotate's 'copy'. If the log was truncated and got the same rows again, read the "
+                "rotated files with a batch job"
             )
 
     def lose(self) -> None:

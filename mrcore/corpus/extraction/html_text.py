@@ -45,8 +45,10 @@ class HtmlExtractor:
             from resiliparse.parse.encoding import detect_encoding, map_encoding_to_html5
             from resiliparse.parse.html import HTMLTree
         except ImportError as error:
-            remedy = f"{install_advice('html')}, or read WET files, which need none"
-            raise UsageError(f"the web pages in WARC files need the library Resiliparse: {remedy} ({error})") from error
+            remedy = f"{install_advice('html')}, or read WET files, which hold extracted text"
+            raise UsageError(
+                f"extracting text from the web pages in WARC files needs the library Resiliparse: {remedy} ({error})"
+            ) from error
         self._memory = memory
         self._parse_html = HTMLTree.parse
         self._extract = extract_plain_text

@@ -60,14 +60,14 @@ def tokens_plan(
         field = field or last.field
     bos, eos = around
     if tokenizer is None:
-        raise UsageError("no tokenizer: name a tokenizer.json or a model of the Hub with --tokenizer (tokenizer=)")
+        raise UsageError("no tokenizer: name a tokenizer.json or a Hugging Face model with --tokenizer (tokenizer=)")
     to = to or ("npy" if output.single else "megatron")
     check_choice("to", to, tuple(LAYOUTS))
     if output.single and (to != "npy" or shard_tokens is not None or output.compression):
         if to != "npy":
-            problem = f"{to} needs an index file next to its tokens"
+            problem = f"the format {to} needs an index file next to its token file"
         else:
-            problem = "a single file of ids cannot be sharded or compressed"
+            problem = "a single file of token ids cannot be sharded or compressed"
         raise UsageError(f"{problem}: name a directory, or write a single file with --to npy (to='npy') alone")
     name = tokenizer_name(tokenizer)
     vocabulary = vocabulary_of(name)
@@ -94,11 +94,13 @@ def _configured(name: str, vocabulary: Vocabulary, role: str) -> str:
     if token is not None:
         return token
     if role == "bos":
-        raise UsageError(f"no start token: {shown(name)} has none in a {CONFIG}: name it with --bos TOKEN (bos=)")
+        raise UsageError(
+            f"no start token: {shown(name)} does not define one in a {CONFIG}: name it with --bos TOKEN (bos=)"
+        )
     likely = next((token for token in _LIKELY_EOS if token in vocabulary.ids), None)
     option = "--eos TOKEN" if likely is None else f"--eos '{likely}'"
-    remedy = f"name it with {option} (eos=), or write none with --no-eos (eos=False)"
-    raise UsageError(f"no end token: {shown(name)} has none in a {CONFIG}: {remedy}")
+    remedy = f"name it with {option} (eos=), or omit end tokens with --no-eos (eos=False)"
+    raise UsageError(f"no end token: {shown(name)} does not define one in a {CONFIG}: {remedy}")
 
 
 def _token(option: str, token_or_id: object, name: str, vocabulary: Vocabulary) -> tuple[str, int] | None:
@@ -111,7 +113,11 @@ def _token(option: str, token_or_id: object, name: str, vocabulary: Vocabulary) 
         if number == token_or_id:
             return token, number
     added_tokens = [token["content"] for token in msgspec.json.decode(vocabulary.definition).get("added_tokens") or ()]
-    remedy = f"it has {shown(', '.join(added_tokens[:6]))}" if added_tokens else "name a token of its vocabulary"
+    remedy = (
+        f"its added tokens include {shown(', '.join(added_tokens[:6]))}"
+        if added_tokens
+        else "name a token of its vocabulary"
+    )
     raise UsageError(f"{option} is not a token of the tokenizer: {token_or_id!r}: {shown(name)}: {remedy}")
 
 

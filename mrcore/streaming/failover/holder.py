@@ -153,8 +153,8 @@ class Holder:
     def lost(self) -> OutputExistsError:
         """Returns the error for a lease that is no longer held."""
         return OutputExistsError(
-            f"another process has taken over the stream, or its state was deleted: {shown(self.url)}: to wait for "
-            "another turn, start it with standby=True"
+            f"another process has taken over the stream, or its state was deleted: {shown(self.url)}: to wait until "
+            "this process can take over again, start the stream with standby=True"
         )
 
     @contextlib.contextmanager

@@ -73,7 +73,10 @@ def read_journal(objects: Objects) -> tuple[int, Contents]:
         if isinstance(contents_or_missing, Contents):
             return last, contents_or_missing
         if (newest := _last_number(objects)) == last:  # else a checkpoint may have replaced the entry
-            raise damaged(objects.url + entry_name(contents_or_missing), f"it is missing, and entry {last} needs it")
+            raise damaged(
+                objects.url + entry_name(contents_or_missing),
+                f"this journal entry is missing, but entry {last} depends on it",
+            )
         last = newest
     return 0, Contents()
 
@@ -98,7 +101,10 @@ def _read_up_to(objects: Objects, last: int) -> Contents | int:
     contents = entries[0].contents
     for entry in entries:
         if entry.base != newest.base:
-            problem = f"it follows entry {entry.base}, but entry {last} follows entry {newest.base}"
+            problem = (
+                f"this journal entry is based on entry {entry.base}, but the newest entry, {last}, is based on entry "
+                f"{newest.base}"
+            )
             raise damaged(objects.url + entry_name(entry.number), problem)
         if entry.number != entry.base:
             contents = contents.plus(entry.contents)
@@ -134,7 +140,10 @@ class StoreJournal:
             self._last, contents = read_journal(self._objects)
             if not self._last and (leftovers := self._objects.names(FILES) or self._objects.names(SKIPPED)):
                 self._check_lease()
-                raise damaged(self._objects.url + JOURNAL, f"it is empty, although there is {shown(leftovers[0])}")
+                raise damaged(
+                    self._objects.url + JOURNAL,
+                    f"the journal is empty, although the state contains {shown(leftovers[0])}",
+                )
             self._check_lease()  # otherwise this entry could land among a successor's entries
             try:
                 self._write(contents, is_whole=True)
@@ -190,7 +199,9 @@ class StoreJournal:
         self._check_created()
         if not is_ours:
             url = shown(self._objects.url + entry_name(number))
-            raise JournalChangedError(f"another process has written the state: {url}: start the stream again")
+            raise JournalChangedError(
+                f"another process has written to the stream's state: {url}: start the stream again"
+            )
         files = [*contents.files, *([] if contents.letters is None else [contents.letters.file])]
         self._keys = [*([] if is_whole else self._keys), *[file.key for file in files]]
         self._last = number

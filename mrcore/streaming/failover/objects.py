@@ -107,11 +107,11 @@ class StateObjects:
         except msgspec.MsgspecError:
             marker = Marker("", 0)
         if marker.format != FORMAT:
-            raise UsageError(f"not the state of a stream: {shown(url)}: choose a new prefix")
+            raise UsageError(f"the prefix does not hold the state of a stream: {shown(url)}: choose a new prefix")
         if marker.version != VERSION:
             raise UsageError(
-                f"unknown version of a state: {shown(url)}: it has version {marker.version}, and this release reads "
-                f"version {VERSION}: use the release of mrcore that wrote it"
+                f"the stream's state has an unknown version: {shown(url)}: it has version {marker.version}, and this "
+                f"release reads version {VERSION}: use the release of mrcore that wrote it"
             )
         return True
 
@@ -129,7 +129,7 @@ class StateObjects:
 
         access.check_writable(self.url)
         if getattr(access.store_of(self.url), "archives", False):
-            problem = f"a stream cannot read its state from an archive: {shown(self.url)}"
+            problem = f"a stream cannot read its state from an archive storage class: {shown(self.url)}"
             raise UsageError(f"{problem}: remove storage_class from the settings of this prefix")
         existing = access.list_folder(self.url, deep=False, most=1, writes=True)
         # Check after listing, which may include objects that another stream has just created.
@@ -166,7 +166,9 @@ class StateObjects:
         if (metadata := access.head(url)) is None:
             return None
         if metadata.size > ENTRY_BYTES_MAX:
-            raise damaged(url, f"it has {metadata.size:,} bytes, and an entry has at most {ENTRY_BYTES_MAX:,}")
+            raise damaged(
+                url, f"the object has {metadata.size:,} bytes, but a journal entry has at most {ENTRY_BYTES_MAX:,}"
+            )
         try:
             return access.read_small(metadata, metadata.size)
         except InputError as error:
@@ -219,9 +221,9 @@ class StateObjects:
     def _download(self, path: bytes, stored: StoredFile) -> None:
         url = self.url + FILES + stored.key
         if (metadata := access.head(url)) is None:
-            raise damaged(url, f"it is missing, and holds {stored.name}")
+            raise damaged(url, f"the object that stores the file {stored.name} is missing")
         if metadata.size != stored.size:
-            raise damaged(url, f"it has {metadata.size:,} bytes, expected {stored.size:,}")
+            raise damaged(url, f"the object has {metadata.size:,} bytes, expected {stored.size:,}")
         check = xxh3_64()
         with writing(path):
             os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
@@ -234,4 +236,4 @@ class StateObjects:
                     file.write(piece)
             os.utime(path, ns=(stored.modified_ns, stored.modified_ns))
         if check.intdigest() != stored.check:
-            raise damaged(url, "its bytes fail their checksum")
+            raise damaged(url, "the object fails its checksum")

@@ -47,7 +47,10 @@ def checked_state(url: str, contents: Contents) -> tuple[Identity, list[Record]]
     records = decode_records(url.encode(), contents.records, None)
     present = {file.name for file in contents.files}
     if missing := [name for name in _files_of(records) if name not in present]:
-        raise damaged(url + JOURNAL, f"it needs the file {missing[0][:200]!r}, and names no object for it")
+        raise damaged(
+            url + JOURNAL,
+            f"the journal needs the file {missing[0][:200]!r}, but does not record which object stores it",
+        )
     return identity, records
 
 

@@ -258,14 +258,22 @@ class MappedResults:
     """
 
     def __init__(
-        self, functions: ResultFunctions, given: tuple[Column, ...], made: tuple[Column, ...] | None, forward: Take
+        self,
+        functions: ResultFunctions,
+        input_columns: tuple[Column, ...],
+        output_columns: tuple[Column, ...] | None,
+        forward: Take,
     ) -> None:
         self._functions = functions
         self.keys: PendingKeys | None = None
-        self._names = tuple([column.name for column in given])
+        self._names = tuple([column.name for column in input_columns])
         self._forward = forward
         self._place = (0, 0)
-        self._feed = None if made is None else ColumnFeed(made, [column.name for column in made], self._flush)
+        self._feed = (
+            None
+            if output_columns is None
+            else ColumnFeed(output_columns, [column.name for column in output_columns], self._flush)
+        )
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         """Runs the functions on a batch, and forwards the results and their sort keys."""

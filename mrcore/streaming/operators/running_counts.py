@@ -38,14 +38,14 @@ class RunningCounts(StatefulOperator):
     keeps_keys = True
     record_kind = "sum"
 
-    def __init__(self, keys: KeyExtraction, least: int, memory: int, folder: bytes) -> None:
+    def __init__(self, keys: KeyExtraction, min_count: int, memory: int, folder: bytes) -> None:
         share = max(memory // 4, combiner_least(1))
         combiner = Combiner(Scheme(*table_keys(keys), 1, None, share))
         self._changes = Changes(memory // 8, folder)
         combiner.begin(self._changes, keeps_ranges=True)
         self._combiner = combiner
         self._feed = KeyFeed(keys, combiner)
-        self._totals = RunningTotals(memory * 5 // 8, folder, least=least)
+        self._totals = RunningTotals(memory * 5 // 8, folder, least=min_count)
 
     def take(self, batch: memoryview, partition: int, first: int) -> None:
         """Adds the words in a block of text to the epoch's counts."""

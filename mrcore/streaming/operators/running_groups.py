@@ -54,7 +54,7 @@ class RunningGroups(StatefulOperator):
         columns = row_spec.columns_after(columns, steps)
         grouping = aggregate.grouping(columns)
         layout = layout_of(grouping)
-        assert not layout.series, "series have no states that can be folded"
+        assert not layout.series, "expected only aggregates with fixed-size states that can be merged"
         states = States(layout.states)
         self._numbers = Numbers([column.type for column in columns]) if aggregate.is_order_sensitive else None
         self._grouper = Grouper(GroupScheme(grouping, 1, None, max(memory // 4, grouper_least(1))))

@@ -61,7 +61,8 @@ if TYPE_CHECKING:
     from mrcore.streaming.planner.python_steps import Run
 
 _UPDATING = (
-    "the results of changes(), grace= or early= may be updated, so they cannot feed {}: remove that, or write them"
+    "the results of changes(), grace= or early= may be updated, so they cannot feed {}: remove changes(), grace= or "
+    "early=, or write the results to a sink"
 )
 
 
@@ -266,7 +267,7 @@ class GraphBuilder:
     def base_flows(self, node: Node, reader: str, clocked: nodes.Clocked | None = None) -> list[Flow]:
         """Returns the flows of a node that is not a per-row step: a source, a clock, a join or a stateful operator."""
         if node.is_bounded:
-            raise UsageError("union() of a stream with a bounded dataset: read both with follow=True")
+            raise UsageError("union() cannot combine a stream with a bounded dataset: read both with follow=True")
         if isinstance(node, nodes.Table):
             return [Flow(node, (*node.columns, *node.inner), clocked=clocked)]
         if isinstance(node, nodes.Clocked | nodes.LateForDays):
@@ -305,7 +306,8 @@ class GraphBuilder:
         columns = [column for column in flow.columns if column.name in needed]
         if missing := [name for name in needed if name not in {column.name for column in columns}]:
             raise UsageError(
-                f"{missing[0]!r} is inside an object that the stream has made: select it as a column first"
+                f"cannot read the field {missing[0]!r} of an object that an earlier step of the stream computed: "
+                "select it as a column first"
             )
         if not isinstance(flow.origin, str):
             if any(isinstance(step, Lookup | row_spec.Clock) for step in steps):
@@ -474,7 +476,10 @@ class GraphBuilder:
     ) -> Flow:
         """Adds a windowed aggregate whose input Python encodes as hidden columns, and returns its output flow."""
         if any(isinstance(step, nodes.Explode) for step in between):
-            raise UsageError("explode() after with_time() needs a native stream: move it before with_time()")
+            raise UsageError(
+                "explode() after with_time() is not supported when Python code computes the input of the windows: "
+                "move it before with_time()"
+            )
         types = None
         if isinstance(stored, Aggregate) and not stored.is_untyped and self._stored_program is not None:
             types = {column.name: column.type for column in self._stored_program.columns_in(stored.inputs[0])}
@@ -507,7 +512,10 @@ class GraphBuilder:
             columns = columns_after(flow.columns, steps)
         origins = [edge.origin for edge in inputs]
         if aggregate.is_order_sensitive and len(set(origins)) < len(origins):
-            raise UsageError("first(), last() and collect() of a union of the same files need window(): add it")
+            raise UsageError(
+                "first(), last() and collect() need a window when a union reads the same files more than once: add "
+                "window()"
+            )
         self.add(replace(aggregate, inputs=tuple(inputs)))
         return Flow(
             aggregate.name, (*aggregate.grouping(columns).results, *aggregate.panes), panes=aggregate.panes or None
@@ -546,7 +554,7 @@ def _check_alike(flows: list[Flow], names: list[str]) -> None:
         if others:
             raise UsageError(
                 f"column {name!r} is {first} in one stream of the union, and {others[0]} in another: give it one type "
-                "with cast(), or fill it with nulls by mr.concat([...], how='diagonal')"
+                "with cast(), or fill it with nulls using mr.concat([...], how='diagonal')"
             )
 
 
@@ -565,7 +573,10 @@ def _check_plain(columns: Iterable[Column], reader: str, types: Sequence[str]) -
     """Raises ``UsageError`` if any column's type is not among the ``types`` that ``reader`` supports."""
     for column in columns:
         if column.type not in types:
-            problem = f"in a stream, {reader} cannot hold column {column.name!r}, which has nested or wide values"
+            problem = (
+                f"in a stream, {reader} cannot hold column {column.name!r}, which has nested values, or a type such "
+                "as uint64, uuid or a large decimal"
+            )
             raise UsageError(f"{problem}: leave it out with select() or drop(), or cast() it directly after reading")
 
 
@@ -575,13 +586,13 @@ def _not_in_streams(node: Node) -> UsageError:
         return UsageError("head() and limit() are not available in streams: remove follow=True")
     if isinstance(node, nodes.Changes):
         return UsageError(
-            "changes() must directly follow count(), distinct(), reduce_by_key() or agg(): move other transformations "
-            "before them, or after it"
+            "changes() must directly follow count(), distinct(), reduce_by_key() or agg(): move other "
+            "transformations before the aggregation, or after changes()"
         )
     call = show_node(node).partition("(")[0]
     if isinstance(node, nodes.GroupBy | nodes.Group | nodes.Distinct):
         return UsageError(
-            f"{call}() without a window(): a stream has no last row, so it never has a final result: add changes() "
+            f"{call}() without a window() never has a final result, because a stream has no last row: add changes() "
             "after count(), distinct(), reduce_by_key() or agg(); or run a batch job, with upto(stream.cut())"
         )
     return UsageError(

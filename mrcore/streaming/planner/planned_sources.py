@@ -87,8 +87,8 @@ class PlannedSources:
                 return source_name(source.number)
         if listener_of(leaf) is not None and any(listener_of(source.leaf) for source in self.sources):
             raise UsageError(
-                "a stream has one listen(), with one with_time(): let another stream write the rows to files, and "
-                "follow those"
+                "a stream can have only one listen(), with only one with_time(): let another stream write the rows "
+                "to files, and follow those files"
             )
         used_numbers = [source.number for source in self.sources]
         number = len(used_numbers) if self._number_of is None else self._number_of(leaf.paths, used_numbers)

@@ -106,7 +106,10 @@ def _groups(
     before, clocked = steps_above(groups.input)
     (flow,) = builder.base_flows(clocked, operator.name)
     if not isinstance(flow.origin, nodes.Table):
-        raise UsageError("distinct(within=...) before these groups cannot follow functions: move them after it")
+        raise UsageError(
+            "distinct(within=...) cannot follow Python functions when it feeds this aggregation: move the functions "
+            "after distinct()"
+        )
     object_columns = [column.name for column in flow.origin.columns if column.type not in PLAIN_TYPES]
     if object_columns and isinstance(flow.origin.form, Columnar):  # functions would get them as text
         remedy = "leave it out with schema=, which names the columns that you need"
@@ -127,9 +130,15 @@ def _late_sessions(
     """Adds the operator that emits the rows which are too late for their sessions."""
     between, clocked = steps_above(late.input)
     if not isinstance(clocked, nodes.Clocked) or steps_above(clocked.input)[1].inputs:
-        raise UsageError("late() of sessions needs the rows of one reader: call it before a join, a union or a window")
+        raise UsageError(
+            "late() of session windows needs rows that come directly from a single source: call it before a join, a "
+            "union or a window"
+        )
     if clocked.step.ids:
-        raise UsageError("late() does not support sessions after distinct(within=...): remove one, or run a batch job")
+        raise UsageError(
+            "late() does not support sessions after distinct(within=...): remove late() or distinct(), or run a "
+            "batch job"
+        )
     reading = reading_of(clocked.input, reads_fields=builder.reads_fields)
     output = output_of(end)
     after = run_of(steps_above(end.input)[0], visible)

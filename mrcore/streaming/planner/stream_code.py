@@ -229,7 +229,10 @@ def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input,
             continue
         for flow in builder.base_flows(base, name):
             if flow.panes is not None and len(branches) > 1:
-                raise UsageError("results that may be updated cannot be part of a union(): give each its own sink")
+                raise UsageError(
+                    "results that may be updated cannot be part of a union(): write each input of the union to its "
+                    "own sink"
+                )
             output = output_of(_with_columns(check_end(end), branch, base), flow.panes or ())
             inputs.append(_rows_for_sink(builder, flow, branch, output, name, in_python=in_python))
     return tuple(inputs), output or element_output_of(end)

@@ -107,7 +107,8 @@ def _names(value: object) -> tuple[str, ...]:
 
 OPTIONS = {
     "sync": Option(
-        "output that a power failure can lose: nothing (epoch), about a second (interval, the default), or more (none)",
+        "how much output a power failure can lose: nothing (epoch), about a second (interval, the default), or more "
+        "(none)",
         choices=("epoch", "interval", "none"),
     ),
     "epoch": Option(
@@ -115,9 +116,11 @@ OPTIONS = {
     ),
     "snapshot": Option("checkpoint interval (default: 10s)", "TIME", _duration("snapshot", least=1)),
     "compact": Option("merge the files of old epochs up to this size", "SIZE", _compact),
-    "on_gap": Option("when unread input was deleted (default: fail)", choices=("fail", "skip")),
+    "on_gap": Option("what to do when input was deleted before it was read (default: fail)", choices=("fail", "skip")),
     "on_partial": Option(
-        "when a sink has part of an epoch whose replay differs (default: fail)", choices=("fail", "resend", "resume")
+        "what to do when a sink has received part of an epoch, and the replay after a crash produces different rows "
+        "(default: fail)",
+        choices=("fail", "resend", "resume"),
     ),
     "upgrade": Option("resume with changed transformations or fewer inputs"),
     "drop_state": Option("upgrade, and discard the state of these operators (a,b)", "NAMES", _names),
@@ -151,7 +154,7 @@ def parse_settings(sources: Iterable[tuple[str, Mapping[str, object]]]) -> Strea
                 description = f"{value!r} {place}"
                 if parsed.setdefault(name, parsed_value) != parsed_value:
                     raise UsageError(
-                        f"two values for {name}: {first_descriptions[name]}, and {description}: remove one of them"
+                        f"got two values for {name}: {first_descriptions[name]}, and {description}: remove one of them"
                     )
                 first_descriptions.setdefault(name, description)
     settings = StreamSettings(**parsed)

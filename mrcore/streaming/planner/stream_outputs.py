@@ -78,7 +78,9 @@ def common_end(ends: Sequence[Write]) -> Node:
     if len(forms) == 1 or len(tables) == len(ends):
         return first
     if "tsv" in forms or not first.columns:
-        raise UsageError(f"cannot write unknown columns as {' and as '.join(forms)}: use one format for all sinks")
+        raise UsageError(
+            f"cannot write rows with unknown columns as {' and as '.join(forms)} at once: use one format for all sinks"
+        )
     return replace(first, format="csv")  # native code converts CSV lines to all other formats
 
 

@@ -90,8 +90,9 @@ def reading_of(plan: Node, *, reads_fields: bool, has_keys: bool = False) -> Rea
         or (stage.exchange is not None) != has_keys
     ):
         raise UsageError(
-            "a stream can group pairs only once, and only of one reader: group rows with group_by() instead, or run a "
-            "batch job over its output, or over its input with upto(stream.cut())"
+            "a stream can group key-value pairs only once, and the pairs must come from a single source: group rows "
+            "with group_by() instead, or run a batch job over the stream's output, or over its input with "
+            "upto(stream.cut())"
         )
     (scan,) = stage.sources
     (plan_of_tasks,) = stage.kind.task_plans(graph, 0)

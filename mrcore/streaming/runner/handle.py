@@ -126,7 +126,10 @@ class StreamHandle(JobHandle[StreamResult]):
         while (loop := self._loop) is None:
             if self._is_open.wait() and self._loop is None and self._is_open.is_set():
                 self.wait()  # raises the error that prevented the start
-                raise UsageError("the stream has ended as a standby: ask the process that ran it")
+                raise UsageError(
+                    "the stream has ended while this process was still a standby: call this method in the process "
+                    "that ran the stream"
+                )
         self._is_open.wait()
         return loop
 

@@ -48,7 +48,7 @@ def in_process_reason(code: StreamCode, ends: Sequence[Node]) -> str:
         effects = SideEffects(function)
         if effects.changed:
             return (
-                f"{step} changes {effects.changed[0]}, of which each worker would have a copy: keep state in "
+                f"{step} changes {effects.changed[0]}, but each worker would change only its own copy: keep state in "
                 f"process(), and {_LOAD_IN_WORKER}"
             )
         step_of_global |= {place: step for place in effects.module_globals if place[0] not in sent_modules}
@@ -88,7 +88,10 @@ def _try_in_worker(dumped: bytes, step_of_global: dict[tuple[str, str], str]) ->
             answer = "the import ends the process"
     if isinstance(answer, str):
         steps = ", ".join(dict.fromkeys(step_of_global.values()))
-        return f"workers cannot import {steps} ({answer}): define it in the script, or in a module beside it"
+        return (
+            f"workers cannot import {steps} ({answer}): define the function in the script, or in a module in the "
+            "script's directory"
+        )
     for ((module, name), step), fingerprint in zip(step_of_global.items(), answer, strict=True):
         if fingerprint != _fingerprint(module, name):
             return (

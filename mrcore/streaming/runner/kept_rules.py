@@ -39,7 +39,10 @@ def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
         try:
             rules = messages.rules_at_start(Outages(FIRST_CONTACT_S))
         except Unavailable as error:  # the stream waits for the server once it runs
-            note(f"the newest defaults and aliases of Avro apply only after a start with upgrade=True: {error}")
+            note(
+                "the defaults and aliases of the newest Avro schema apply only after a start with upgrade=True: "
+                f"{error}"
+            )
             rules = messages.format.rules
         stored_rules = None if stored_identity is None else _kept_rules(stored_identity, source.number)
         # Old columns keep their defaults.

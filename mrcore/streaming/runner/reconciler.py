@@ -114,17 +114,23 @@ class Reconciler:
         sentences = [f"the replay since the last checkpoint differed: {self._cause()}"]
         if self._epochs:
             later = f" and {len(self._epochs) - 1:,} more" if len(self._epochs) > 1 else ""
-            sentences.append(f"Epoch {self._epochs[0]}{later} produced other rows, but what sinks had committed stays")
+            sentences.append(
+                f"Epoch {self._epochs[0]}{later} produced different rows, but the sinks keep the rows that they had "
+                "committed"
+            )
         if self._receivers:
             sentences.append(f"The replayed rows go to {', '.join(self._receivers)}")
         if self._sinks_differ:
             sentences.append("The sinks now differ from each other in these epochs")
         if self._unlettered_rows:
-            sentences.append(f"Failing rows were skipped without new dead letters: {self._unlettered_rows:,}")
+            sentences.append(
+                "Failing rows that were skipped without being written to the dead-letter file: "
+                f"{self._unlettered_rows:,}"
+            )
         if self._has_state and self._missing:
             sentences.append("Open windows, totals and other state lack the missing messages")
         elif self._has_state:
-            sentences.append("Later rows follow from the replayed state, and may not match the committed ones")
+            sentences.append("Later rows are computed from the replayed state, and may not match the committed rows")
         note(f"{shown(self._plan.url or self._plan.state)}: {'. '.join(sentences)}")
         self._reset()
         return True

@@ -45,7 +45,10 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
     numbers = [record.epoch for record in stream.epochs]
     if epoch not in numbers:
         remedy = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "no epoch can be replayed now"
-        raise UsageError(f"epoch {epoch} is not after the last checkpoint: {shown(stream.path)}: {remedy}")
+        raise UsageError(
+            f"cannot replay epoch {epoch}, which is not among the epochs after the last checkpoint: "
+            f"{shown(stream.path)}: {remedy}"
+        )
     program = stream.identity.program
     if program.has_functions:
         raise UsageError(
@@ -57,8 +60,8 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
     paths = stream.identity.paths
     if url := next((path for source_paths in paths.values() for path in source_paths if is_url(path)), None):
         raise UsageError(
-            f"the state does not say how to reach {shown(url)}: {shown(stream.path)}: only a stream of files can be "
-            "replayed; after a crash, every stream verifies its last epoch itself"
+            f"the state does not store the settings for connecting to {shown(url)}: {shown(stream.path)}: only a "
+            "stream of files can be replayed; after a crash, every stream verifies its last epoch itself"
         )
     sources = {
         source.number: ReadSource(FileSource(tuple(paths[source.number]), is_raw=source.raw))

@@ -109,8 +109,8 @@ class Reports:
             self._told_s[name] = now_s
             self._note(
                 f"{shown(path)} has been silent for {source.silence_us // 1_000_000:,} s, and holds back the "
-                "watermark: rows of the other inputs wait in the state. With with_time(..., exclude_idle='1m') on "
-                "it, the stream continues without it, and its later rows may be late"
+                "watermark: rows of the other inputs wait in the state. To continue without a silent input, give it "
+                "with_time(..., exclude_idle='1m'); its later rows may then be late"
             )
 
     def tell_empty(
@@ -140,7 +140,8 @@ class Reports:
         if count < workers:
             self._note(
                 f"only {count} of {workers} workers can read so far: one worker runs the functions on each file or "
-                f"partition, and the input has {count}: divide it into {workers} or more, or use fewer workers"
+                f"partition, and the input has {count}: divide it into {workers} or more files or partitions, or use "
+                "fewer workers"
             )
 
     def tell_totals(self, totals: Mapping[str, int]) -> None:

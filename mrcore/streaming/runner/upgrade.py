@@ -193,7 +193,9 @@ def _kept(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identit
     if program.has_functions and wanted.program.functions not in ("", program.functions):
         program = replace(program, functions=wanted.program.functions)
         if stored.version == wanted.version:  # digests from earlier releases are not comparable
-            _note(plan, "its functions, or values that they use, have changed. Later rows use the new ones")
+            _note(
+                plan, "the stream's functions, or values that they use, have changed. Later rows use the new versions"
+            )
     sources = [replace(source, schema=old or new) for source, (old, new) in zip(current.sources, pairs, strict=True)]
     return replace(current, program=program, sources=tuple(sources), dropped=())
 
@@ -240,7 +242,10 @@ def _with_new_rows(plan: StreamPlan, snapshot: Record, old: Program, new: Progra
         folder = os.path.join(plan.state, RUNS)
         changed = [with_new_columns(run, folder, before, now) if run.operator == name else run for run in runs]
         if changed != runs and (added := [column.name for column in now if column not in before]):
-            _note(plan, f"rows that were read and wait for {name!r} have None in {', '.join(map(repr, added))}")
+            _note(
+                plan,
+                f"rows that were buffered for {name!r} before the upgrade have None in {', '.join(map(repr, added))}",
+            )
         runs = changed
     return replace(snapshot, runs=tuple(runs))
 
@@ -264,7 +269,7 @@ def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: i
     if dropped:
         note(f"{state}: dropped the state of {', '.join(map(repr, dropped))} after epoch {epoch}")
     if column_change := difference(columns_of_ends(current), columns_of_ends(final)):
-        note(f"{state}: later epochs have other columns: {column_change}. Read them separately from earlier ones")
+        note(f"{state}: later epochs have different columns: {column_change}. Read them separately from earlier ones")
 
 
 def _expecting(plan: StreamPlan, cause: str) -> StreamPlan:
@@ -315,11 +320,11 @@ def _recover(
             return
     elif final.paths.keys() != current.paths.keys() or plan.code.renamed or plan.settings.drop_state:
         raise UsageError(
-            f"{shown(plan.state)}: the old program cannot be replayed, which this upgrade needs after a crash: start "
-            "the old program once more, stop it, and then upgrade"
+            f"{shown(plan.state)}: after a crash, this upgrade must replay the old program, but the old program "
+            "cannot be replayed: start the old program once more, stop it, and then upgrade"
         )
     else:
-        plan = _expecting(plan, "the upgraded program ran it")
+        plan = _expecting(plan, "the upgraded program was used for the replay")
         recover(plan, current, [replace(record, tables=()) for record in records], new_program)
     _note(plan, "the old program could not be replayed, so the new one rebuilt the state from the last checkpoint")
 

@@ -133,7 +133,7 @@ def _changed_files(old: Program, new: Program) -> Iterator[str]:
         if _format_of(before) != _format_of(now):
             yield f"the format of its input: {_format_of(before)} -> {_format_of(now)}"
         if before.raw != now.raw:
-            yield "compression= of its reader"
+            yield "compression= of its reader has changed"
     for number, (files, changed) in enumerate(zip(old.ends, new.ends, strict=True)):
         if (files.ending, files.text) != (changed.ending, changed.text):
             yield f"the files of its output: {files.ending} -> {changed.ending}, or their escaping"
@@ -199,12 +199,12 @@ def _unfit_states(plan: StreamPlan, stored: Identity, wanted: Identity) -> dict[
         elif kind is not None and counts[0] != counts[1] and name not in plan.code.renamed and min(counts) > 0:
             reasons[name] = (
                 "the number of operators of its kind has changed, so it cannot be distinguished from the others: "
-                "name the new ones"
+                "give the new operators a name="
             )
         elif changed := differences(description, new[successor]):
             reasons[name] = "; ".join(changed)
         elif retyped := retyped_columns(stored.program.named.get(name), wanted.program.named.get(successor)):
-            reasons[name] = f"the types of the rows that wait for it: {retyped}"
+            reasons[name] = f"the column types of its buffered rows have changed: {retyped}"
     return reasons
 
 
@@ -215,11 +215,15 @@ def _dropped(plan: StreamPlan, stored: Identity, incompatible: dict[str, str]) -
     for name in plan.settings.drop_state:
         if name in stored.dropped and name not in incompatible:
             note(
-                f"{shown(plan.state)}: the state of {name!r} was dropped at an earlier start, so it stays now: "
-                "to drop it again, start once without that option"
+                f"{shown(plan.state)}: the state of {name!r} was dropped at an earlier start, so it is kept this "
+                "time: to drop it again, first start the stream once without dropping any state"
             )
         elif name not in names:
-            hint = f"its operators with state are {', '.join(map(repr, names))}" if names else "it has none with state"
+            hint = (
+                f"its operators with state are {', '.join(map(repr, names))}"
+                if names
+                else "it has no operators with state"
+            )
             raise UsageError(f"drop_state=: the stream has no operator {name!r}{did_you_mean(name, names, hint)}")
         else:
             dropped.append(name)

@@ -96,7 +96,7 @@ class Watchdog:
         if stalled and not self._outages.current:
             others = f" and {len(stalled) - 1:,} more" if len(stalled) > 1 else ""
             activities["stalled"] = (
-                f"{min(stalled)}{others}: the source neither delivers messages nor confirms their end"
+                f"{min(stalled)}{others}: the source neither delivers messages nor confirms that there are no more"
             )
         for number, (source, _) in loop.source.sources.items():
             if isinstance(reason := getattr(source, "held_back", ""), str) and reason:

@@ -196,14 +196,15 @@ class ExternalSink(NotedSink):
         if stored.checksum == checksum:
             return stored.rows
         problem = (
-            f"{shown(self._sink.name)} has only the first {stored.rows:,} rows of epoch {epoch}, whose replay differs"
+            f"{shown(self._sink.name)} has only the first {stored.rows:,} rows of epoch {epoch}, and replaying that "
+            "epoch produced different rows"
         )
         resend = (
             f"sends the whole replayed epoch, which loses nothing but repeats the input of up to {stored.rows:,} rows"
         )
         resume = (
-            f"leaves out its first {stored.rows:,} rows, which is exact if only values differ, but loses or repeats "
-            "rows if their number or order does"
+            f"skips the first {stored.rows:,} rows of the replayed epoch, which is exact if only values differ, but "
+            "loses or repeats rows if the number or order of the rows differs"
         )
         choice = self._place.on_partial
         if choice == "fail":
@@ -274,9 +275,9 @@ class ExternalSink(NotedSink):
         sink_has = f"{shown(self._sink.name)} has " + (f"epoch {cursor.epoch}" if cursor.epoch else "no epoch")
         state = f"the state {shown(self._place.state)}"
         if cursor.epoch > max(checksums):
-            sent = f"epochs up to {max(checksums)}" if max(checksums) else "none"
+            sent = f"epochs up to {max(checksums)}" if max(checksums) else "no epochs"
             raise UsageError(
-                f"the sink is ahead of the state: {sink_has}, but {state} has given it {sent}: this is an old copy "
+                f"the sink is ahead of the state: {sink_has}, but {state} has sent it {sent}: this is an old copy "
                 f"of the state, or a copy runs elsewhere: use the latest copy, or {_ANEW}"
             )
         if cursor.epoch < checkpointed.epoch or (
@@ -294,8 +295,9 @@ class ExternalSink(NotedSink):
         ):
             expected = f"checksum {checksums[cursor.epoch]}" if cursor.epoch in checksums else "no rows in that epoch"
             raise UsageError(
-                f"the sink has other rows than the state: {sink_has} with checksum {shown(cursor.checksum)}, but "
-                f"{state} has {expected}: a copy of the state has written to it: use that copy, or {_ANEW}"
+                f"the sink's rows do not match the stream's state: {sink_has} with checksum "
+                f"{shown(cursor.checksum)}, but {state} has {expected}: a stream with a copy of this state has "
+                f"written to the sink: use that copy, or {_ANEW}"
             )
         if cursor.epoch < self._cursor.epoch:
             raise UsageError(
@@ -324,9 +326,10 @@ class ExternalSink(NotedSink):
             last_epoch = int(answer)
         elif in_doubt:
             raise UsageError(
-                f"the sink's cursor has expired: {shown(self._sink.name)} has the epochs up to {last_epoch}, and may "
-                f"have those up to {in_doubt[-1]}: write {last_epoch} into {shown(path)} to send these again, which "
-                f"may repeat rows, or {in_doubt[-1]} to skip them, which may lose rows"
+                f"the sink's cursor has expired, so it is unknown whether {shown(self._sink.name)} received the "
+                f"epochs after {last_epoch}, up to {in_doubt[-1]}. To resend them, which may repeat rows, write "
+                f"{last_epoch} into {shown(path)}. To skip them, which may lose rows, write {in_doubt[-1]} into that "
+                "file"
             )
         cursor = SinkCursor(last_epoch, checksums[last_epoch])
         self._store(cursor)

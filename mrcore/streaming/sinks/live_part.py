@@ -77,11 +77,15 @@ def _open_in_view(end: ServedEnd, place: SinkPlace, marker_path: bytes) -> LiveP
             (folder, rank) = place_for(end.at, place.stream)
             if current is not None and current.name != end.rows.view:
                 raise OutputExistsError(
-                    f"the view {current.name!r} exists: {shown_path}: use its name, or another directory"
+                    f"the view {current.name!r} exists in this directory already: {shown_path}: use that name for "
+                    "the view, or choose another directory"
                 )
             notes = read_document(os.path.join(folder, STREAM), StreamNotes)
             if os.path.exists(marker_path) and (notes is None or (current is not None and is_replaced(notes, current))):
-                raise UsageError(f"the view has advanced without this stream: {shown_path}: start one with a new state")
+                raise UsageError(
+                    f"the view was rewritten or deleted, and no longer uses this stream: {shown_path}: start the "
+                    "stream with a new state"
+                )
             if notes is None:
                 _begin(folder, _notes_of(end, place, rank, 0))
             replace_file(marker_path, b"")
@@ -161,7 +165,9 @@ class LivePart:
         try:
             return msgspec.msgpack.decode(read_state(path), type=Live)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"invalid view files: {shown(path)}: start with a new state") from error
+            raise CorruptionError(
+                f"the checkpoint's list of view files is corrupt: {shown(path)}: start with a new state"
+            ) from error
 
     def publish(self, epoch: int, paths: Sequence[bytes], watermark: int) -> None:
         """Adds an epoch's staged files to the live part, unless it already has that epoch."""

@@ -109,7 +109,7 @@ class _Numbers(RowText):
 
     def key_of(self, key: Any) -> bytes:
         if not isinstance(key, bytes | str):
-            raise UsageError(f"invalid word: {key!r}: use bytes or str")
+            raise UsageError(f"invalid key: {key!r}: the keys of this view are words, so use bytes or str")
         return key.encode() if isinstance(key, str) else key
 
     def value_of(self, row: bytes) -> int:
@@ -197,7 +197,7 @@ class _Rows(RowText):
         values = key if isinstance(key, tuple) else (key,)
         if len(values) > len(self._key):
             names = ", ".join([self._names[index] for index in self._key])
-            raise UsageError(f"key has {len(values)} values: {key!r}: the key columns are {names}")
+            raise UsageError(f"key has {len(values)} values, which is too many: {key!r}: the key columns are {names}")
         try:
             return _bytes_of(
                 [_of_type(self._types[index], value) for index, value in zip(self._key, values, strict=False)]

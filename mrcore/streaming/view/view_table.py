@@ -140,7 +140,7 @@ class ViewTable:
                 self._pack(self._store)
         if self._is_full:
             raise BudgetError(
-                f"the view's rows do not fit in memory: {len(self):,}: raise the stream's memory with "
+                f"the view's rows do not fit in memory: it has {len(self):,} rows: raise the stream's memory with "
                 "executor=mr.Local(memory='1GiB') (a view gets a quarter), limit how long window rows are retained "
                 "with keep=, or store them on disk with at='views/'"
             )

@@ -1,7 +1,7 @@
 """The operators and sinks of a worker, with their checkpoints.
 
 A worker normally has one operator graph. While it replays epochs that were written by more workers, it has one graph
-for each key part that it stands in for (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the
+for each key group that it replays (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the
 same files.
 """
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 
 class PartGraphs:
-    """The operator graphs of a worker, one per key part, and their sink writers.
+    """The operator graphs of a worker, one per key group, and their sink writers.
 
     Attributes:
         entries: the entry point for each source's batches; see :class:`mrcore.streaming.operators.graph.OperatorGraph`.

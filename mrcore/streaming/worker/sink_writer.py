@@ -1,7 +1,7 @@
 """Writes the rows that reach a stream's sink to staged files, which readers cannot see yet.
 
 Rows that pass straight from a source get one file per partition, and are buffered until their epoch ends. Rows from a
-stateful operator get one file per key part. Each input of a sink has its own files. The files therefore depend neither
+stateful operator get one file per key group. Each input of a sink has its own files. The files therefore depend neither
 on the number of workers nor on when a partition was read. A destination that merges the parts also gets their sort keys
 (:mod:`mrcore.streaming.sinks.part_merge`).
 """
