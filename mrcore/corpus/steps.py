@@ -611,7 +611,9 @@ def dedup_step(
     if not isinstance(near, int | float) or not 0.1 <= near <= 1:
         raise UsageError(f"near out of range: {near!r}: write a Jaccard similarity from 0.1 to 1, such as 0.8")
     if step.rewrites:
-        raise UsageError(f"near duplicates are whole documents, not {of}: deduplicate these in a step of their own")
+        raise UsageError(
+            f"near-duplicate detection works only on whole documents, not on {of}: deduplicate {of} in a separate step"
+        )
     for name, minimum, maximum in ("ngram", 1, WORDS_MAX), ("bands", 1, HASHES_MAX), ("rows", 1, HASHES_MAX):
         check_number(name, settings.get(name, minimum), minimum, maximum)
     check_number("seed", settings.get("seed", 0), 0, SEED_MAX)

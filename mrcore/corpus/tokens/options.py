@@ -52,7 +52,9 @@ def tokens_plan(
     """
     last = documents.step if isinstance(documents, Curate) else None
     if seed is not None and isinstance(last, Shuffle):
-        raise UsageError(f"{last.name}() has shuffled the documents already: give it the seed, and omit seed= here")
+        raise UsageError(
+            f"{last.name}() has shuffled the documents already: pass the seed to {last.name}(), and omit seed= here"
+        )
     if seed is not None:
         documents = curated(documents, Shuffle(seed), None)
     if isinstance(last, Mix):
