@@ -73,7 +73,8 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
             start += count
         if self.sources or self.messages:
             raise UsageError(
-                f"upto(): the stream of this cut does not follow {shown(real_paths[0])}: use its own dataset"
+                f"upto(): the stream that returned this cut() does not follow {shown(real_paths[0])}: call upto() on "
+                "the dataset that the stream reads"
             )
         return self
 
@@ -83,8 +84,8 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         if not matching:
             urls = ", ".join([url for ranges in self.messages for url in ranges.inputs]) or "only files"
             raise UsageError(
-                f"upto(): the stream of this cut does not follow {shown(', '.join(inputs))}, but {shown(urls)}: use "
-                "its own dataset"
+                f"upto(): the stream that returned this cut() does not follow {shown(', '.join(inputs))}; it follows "
+                f"{shown(urls)}: call upto() on the dataset that the stream reads"
             )
         return msgspec.structs.replace(self, files=(), sources=(), messages=matching[:1])
 
@@ -102,7 +103,7 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         try:
             return msgspec.msgpack.decode(data, type=Cut)
         except msgspec.MsgspecError as error:
-            raise CorruptionError(f"invalid stream cut: {error}") from error
+            raise CorruptionError(f"cannot parse the saved result of a stream's cut(): {error}") from error
 
     def check(self) -> None:
         """Checks that a batch job can read exactly the rows that the stream had read.
@@ -112,7 +113,10 @@ class Cut(msgspec.Struct, frozen=True, array_like=True):
         """
         for position in self.files:
             if position.inner >= 0 and not position.is_complete:
-                raise InputError(f"only partly read: {shown(position.path)}: take a cut once it is fully read")
+                raise InputError(
+                    f"the stream has only partly read a compressed or columnar file: {shown(position.path)}: call "
+                    "cut() again once the file is fully read"
+                )
 
     def find_files(self) -> dict[bytes, FileState]:
         """Returns the files that hold the rows, by their current paths, with the offset up to which each was read.
@@ -219,8 +223,8 @@ def _find(position: Position) -> tuple[bytes, FileState]:
     path_and_status = _file_now(position)
     if path_and_status is None:
         raise InputError(
-            f"file is missing: {shown(position.path)}: the cut includes {position.offset:,} bytes of it: restore it, "
-            "or take a new cut"
+            f"file is missing: {shown(position.path)}: the stream had read {position.offset:,} bytes of it when "
+            "cut() was called: restore the file, or call cut() again"
         )
     path, status = path_and_status
     return path, FileState(status.device, status.inode, position.offset, GROWS)

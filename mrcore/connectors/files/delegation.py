@@ -113,8 +113,8 @@ class FilesProxy:
         tell: sends a message, and returns the reply if the message is a request.
     """
 
-    def __init__(self, tell: Callable[[Note], bool], wake_up: WakeUp) -> None:
-        self._tell = tell
+    def __init__(self, send: Callable[[Note], bool], wake_up: WakeUp) -> None:
+        self._tell = send
         self._wake_up = wake_up
         self.decompressors = Decompressors()
         self.descriptors = Descriptors()

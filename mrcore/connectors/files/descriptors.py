@@ -17,8 +17,8 @@ class Descriptors:
             open.
     """
 
-    def __init__(self, most: int | None = None) -> None:
-        self._most = most or max(1, (resources.descriptors() - len(resources.open_files())) * 3 // 4)
+    def __init__(self, max_open: int | None = None) -> None:
+        self._most = max_open or max(1, (resources.descriptors() - len(resources.open_files())) * 3 // 4)
         self._files: dict[OpenFile, None] = {}
 
     def use(self, file: OpenFile) -> None:

@@ -491,7 +491,9 @@ def _decode(state: bytes, paths_checksum: int) -> _State:
     except msgspec.MsgspecError as error:
         raise CorruptionError(f"the state of followed files is damaged: {error}: start with a new state") from error
     if decoded.paths != paths_checksum:
-        raise UsageError("the state is for other paths: give the same paths in the same order, or use a new state")
+        raise UsageError(
+            "the stream's state was created for other paths: give the same paths in the same order, or use a new state"
+        )
     return _remounted(decoded)
 
 

@@ -141,7 +141,7 @@ class Lineage:
         path: bytes,
         rules: Rules,
         files: Files,
-        found: Key | None,
+        file_key: Key | None,
         start: Position | None = None,
         idle_timer: IdleTimer | None = None,
     ) -> None:
@@ -151,20 +151,20 @@ class Lineage:
         self.number = 0
         self.passed = list[Position]()
         self.header = b""
-        self._is_log = found is None or has_log_name(path)
+        self._is_log = file_key is None or has_log_name(path)
         self.handle = b""
         self.expects_start = False
         self.was_unwatched = False
         self.is_last = False
         self._rules = rules
         self._files = files
-        self._found = found
+        self._found = file_key
         self._start = start
         self._is_renamed = log_of(path) is not None
-        self._has_successors = not self._is_renamed and (found is None or not is_rotated_name(path))
+        self._has_successors = not self._is_renamed and (file_key is None or not is_rotated_name(path))
         self._path = log_of(path) or path
         self._finder = LineageFinder(self._path, self._may_take, rules.olddirs, self._doubt)
-        self._is_endless = found is None and not self._is_renamed
+        self._is_endless = file_key is None and not self._is_renamed
         self._file: OpenFile | PackedFile | None = None
         self._original: Key | None = None  # if the current file is a copy, the key of its original
         self._last: Position | None = None  # the end position of the previous file

@@ -72,12 +72,12 @@ class LineageFinder:
         path: bytes,
         is_free: Callable[[FileStatus], bool],
         olddirs: Sequence[bytes] = (),
-        on_doubt: Callable[[bytes], None] | None = None,
+        on_skipped_copy: Callable[[bytes], None] | None = None,
     ) -> None:
         self._path = path
         self._is_free = is_free
         self._olddirs = olddirs
-        self._on_doubt = on_doubt
+        self._on_doubt = on_skipped_copy
         self._scheme: tuple[bytes, bytes] | None = None  # the naming scheme of the last rotated file recognized
 
     def find(self, position: Position) -> OpenFile | None:

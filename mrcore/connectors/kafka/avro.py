@@ -137,7 +137,7 @@ class AvroDecoder:
             resolution = Resolution(schema, readers, types, is_stated=self._rules.resolution == "stated")
             promoted |= {name for name in resolution.filled if types[name] in ("string", "binary")}
             if names := ", ".join(sorted(resolution.nulls)):
-                warning = f"Avro messages without {names} have null there"
+                warning = f"Avro messages that lack {names} are read with null in place of each missing field"
                 report(Kind("", warning, "reader_schema= can state other defaults"), 0, f"schema {schema_id}")
         read = _reader_of(schema_id, schema, _fastavro().parse_schema(schema.for_reading()))
         return _promoting(read, {name: types[name] for name in sorted(promoted)})
@@ -167,8 +167,8 @@ class AvroDecoder:
         if faults:
             raise InputError(f"no Avro schema for the columns: {name}: {faults[0]}: check format= and registry=")
         raise InputError(
-            f"no messages, and no subject {self._subjects[0]} in {self.registry.name}: {name}: register "
-            "the schema, or state the columns with schema="
+            f"cannot infer the columns: there are no messages, and no subject {self._subjects[0]} in "
+            f"{self.registry.name}: {name}: register the schema, or state the columns with schema="
         )
 
 

@@ -57,7 +57,7 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
         if failures := _unreachable(re.findall(r"([^\s/]+:\d+)/\d+: ", str(error))):
             yield from _of_advertised(failures)
             return
-        remedy = "; such settings go into the file of --kafka-config" if isinstance(error, _OF_SETTINGS) else ""
+        remedy = "; such settings go into the file given with --kafka-config" if isinstance(error, _OF_SETTINGS) else ""
         yield BrokerFinding("error", "login", f"{error}{remedy}")
         return
     yield BrokerFinding("ok", "login", f"cluster {cluster.cluster_id} has {_counted(len(cluster.brokers), 'broker')}")
@@ -80,7 +80,9 @@ def check_brokers(brokers: Brokers, topic: str = "") -> Iterator[BrokerFinding]:
 
 def _of_advertised(failures: dict[str, str]) -> list[BrokerFinding]:
     """Returns an error finding for each advertised broker address that is unreachable."""
-    remedy = "clients go to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
+    remedy = (
+        "clients connect to the addresses that brokers advertise: correct advertised.listeners, or DNS and firewall"
+    )
     return [
         BrokerFinding("error", "advertised addresses", f"{address}: {failure}: {remedy}")
         for address, failure in failures.items()
@@ -217,7 +219,7 @@ def _too_few_brokers(admin: Client, broker_ids: Sequence[int]) -> str:
     if replication_factor <= len(broker_ids):
         return ""
     problem = f"{name} is {replication_factor}, but the cluster has {_counted(len(broker_ids), 'broker')}"
-    return f"{problem}: lower it, and transaction.state.log.min.isr"
+    return f"{problem}: lower both this setting and transaction.state.log.min.isr"
 
 
 def _counted(count: int, noun: str) -> str:

@@ -43,7 +43,7 @@ _TRANSIENT = (
 )  # fmt: skip
 _GRANTS = {
     "topic": "Read on the topic, and Write to write to it",
-    "group": "Read on the group; those of sinks begin with mrcore-",
+    "group": "Read on the group; the names of the sinks' groups begin with mrcore-",
     "transactional id": "Write on the transactional IDs that begin with mrcore-",
     "cluster": "Write on the topic, and with older brokers IdempotentWrite on the cluster",
 }
@@ -188,7 +188,9 @@ class Client:
             self.raw = client_class(settings | {"error_cb": note_failure})
         except (self.kafka.KafkaException, TypeError, ValueError) as error:
             text = error.args[0].str() if isinstance(error, self.kafka.KafkaException) else str(error)
-            raise UsageError(f"invalid Kafka settings: {self._cleaned(text)}: see librdkafka's list") from None
+            raise UsageError(
+                f"invalid Kafka settings: {self._cleaned(text)}: see librdkafka's list of configuration properties"
+            ) from None
 
     @contextlib.contextmanager
     def errors(self, what: str) -> Iterator[None]:

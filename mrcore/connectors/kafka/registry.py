@@ -78,7 +78,10 @@ def _address_of(text: str) -> _Address:
             user, _, host = parts.netloc.rpartition("@")
             is_valid = not (parts.query or parts.fragment) and bool(re.fullmatch(r"[!-?A-~]+", host + parts.path))
         if not is_valid:  # it is not shown, because any part of it may be a password
-            raise UsageError(f"invalid URL of a schema registry: write {_EXAMPLE}, and percent-encode a login in it")
+            raise UsageError(
+                f"invalid URL of a schema registry: write {_EXAMPLE}, and percent-encode any user name and password "
+                "in it"
+            )
         login = login or urllib.parse.unquote(user)
         urls.append(f"{parts.scheme}://{host.lower()}{parts.path.rstrip('/')}")
     return _Address(tuple(urls), login)
@@ -105,10 +108,10 @@ class Registry:
         UsageError: the URL or a setting is invalid.
     """
 
-    def __init__(self, given: str | Mapping[str, Any] | None) -> None:
-        if not (given is None or isinstance(given, str) or hasattr(given, "items")):
-            raise UsageError(f"registry= needs a URL or a dict of settings, got {type(given).__name__}")
-        settings = {"url": given} if isinstance(given, str) else given or {}
+    def __init__(self, url_or_settings: str | Mapping[str, Any] | None) -> None:
+        if not (url_or_settings is None or isinstance(url_or_settings, str) or hasattr(url_or_settings, "items")):
+            raise UsageError(f"registry= needs a URL or a dict of settings, got {type(url_or_settings).__name__}")
+        settings = {"url": url_or_settings} if isinstance(url_or_settings, str) else url_or_settings or {}
         self._settings = {str(name): str(value) for name, value in settings.items() if value is not None}
         if unknown := next((name for name in self._settings if name not in SETTINGS), None):
             remedy = did_you_mean(unknown, SETTINGS, f"write one of {', '.join(SETTINGS)}")
@@ -225,7 +228,7 @@ def _opener_of(settings: Mapping[str, str]) -> urllib.request.OpenerDirector:
     opener.addheaders = [("Accept", "application/vnd.schemaregistry.v1+json, application/json")]
     if token := settings.get(TOKEN):
         if not re.fullmatch("[!-~]+", token):  # http.client would show it in its error
-            raise UsageError(f"invalid {TOKEN} of the schema registry: remove blanks and line ends from it")
+            raise UsageError(f"invalid {TOKEN} of the schema registry: remove spaces and line breaks from it")
         opener.addheaders.append(("Authorization", f"Bearer {token}"))
     elif login := settings.get(LOGIN):
         opener.addheaders.append(("Authorization", f"Basic {base64.b64encode(os.fsencode(login)).decode()}"))
@@ -258,7 +261,7 @@ def _answer_of(url: str, path: str, status: int, body: bytes) -> Registered | No
     if status in (408, 429) or status >= 500:
         raise Unavailable(f"no answer: {place}: check the registry")
     if status == 401:
-        remedy = f"set {LOGIN} in registry=, or next to this {_FILE_PREFIX}url in the file of {CONFIG_VARIABLE}"
+        remedy = f"set {LOGIN} in registry=, or next to this {_FILE_PREFIX}url in the file that {CONFIG_VARIABLE} names"
         raise AuthenticationError(f"login refused: {place}: {remedy}")
     if status == 403:
         raise AuthenticationError(f"not authorized: {place}: let this user read the schemas")

@@ -234,12 +234,14 @@ class TransactionalKafkaSink(KafkaSink):
     def _reconnect(self) -> None:
         expected = self._cursor
         if self._connect() != expected:
-            raise Unavailable(f"the cursor has moved: {self._writer.place}")
+            raise Unavailable(
+                f"the sink's last committed epoch changed while it was reconnecting: {self._writer.place}"
+            )
 
     def _begin(self, previous: int, rows: EpochRows) -> None:
         stored = 0 if self._cursor is None else self._cursor.epoch
         if previous != stored:  # no other process can have moved the cursor without fencing this producer
-            raise Unavailable(f"the cursor has epoch {stored}, not {previous}: {self._writer.place}")
+            raise Unavailable(f"the sink's last committed epoch is {stored}, expected {previous}: {self._writer.place}")
         self._done = rows.start
 
     def _deliver(self, rows: EpochRows, batches: Iterator[Messages]) -> None:

@@ -186,7 +186,10 @@ class Transactions:
         brokers = self._fresh_statistics().brokers.values()
         for request in ONCE_PER_TRANSACTION:
             if sum([broker.req.get(request, 0) for broker in brokers]) != self._commits:
-                raise Unavailable(f"the producer must be replaced: {self._writer.place}: it has repeated {request}")
+                raise Unavailable(
+                    f"the producer must be replaced: {self._writer.place}: it has repeated the request {request} "
+                    "within a transaction"
+                )
 
     def _fresh_statistics(self) -> _Statistics:
         """Returns statistics that were taken after the last commit."""

@@ -57,7 +57,9 @@ def open_socket(address: str, *, anyone: bool) -> ListeningSocket:
             return _open_tcp(host.strip("[]"), int(port), anyone=anyone)
     except OSError as error:
         if error.errno == errno.EADDRINUSE:
-            raise MrcoreError(f"address in use: {address}: stop that program, or choose another address") from error
+            raise MrcoreError(
+                f"address in use: {address}: stop the program that listens there, or choose another address"
+            ) from error
         raise MrcoreError(f"cannot listen: {address}: {error.strerror or error}: choose another address") from error
     raise UsageError(f"invalid address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
 

@@ -229,7 +229,10 @@ class Server:
         """Sends a resuming sender its number of accepted lines, and closes its older, broken connection."""
         line_counts = self._senders.lines
         if connection.sender not in line_counts and len(line_counts) >= SENDERS_MAX:
-            raise Refused(f"more than {SENDERS_MAX:,} senders: reuse the name of one that has finished")
+            raise Refused(
+                f"the stream cannot track more than {SENDERS_MAX:,} senders: reuse the name of a sender that has "
+                "finished"
+            )
         for other in tuple(self._connections.values()):
             if other.sender == connection.sender and other is not connection:
                 self._end(other, "another connection has the same name")

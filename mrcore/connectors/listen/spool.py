@@ -121,7 +121,10 @@ class Spool:
             path = self._path_of(folder, number)
             with reading(path), contextlib.suppress(FileNotFoundError):
                 return open_apart(path, os.O_RDONLY | os.O_NOFOLLOW), path
-        raise InputError(f"a spool segment is missing: {shown(path)}: restore it, or start with a new state and output")
+        raise InputError(
+            f"a spool file with lines that listen() received is missing: {shown(path)}: restore it, or start with a "
+            "new state and output"
+        )
 
     def release(self, number: int) -> None:
         """Deletes the parts before ``number``, which will not be read again, unless the spool retains its parts."""
@@ -197,12 +200,18 @@ class Spool:
         """Raises OutputExistsError unless the directory is empty or a spool, and only this user can write to it."""
         names = list_names(self.path)
         if set(names) - {_WORK} and not {_SIGN, _WORK} <= set(names):
-            raise OutputExistsError(f"not a spool: {shown(self.path)}: choose an empty or new directory")
+            raise OutputExistsError(
+                f"the directory has other files, and is not a spool of listen(): {shown(self.path)}: choose an empty "
+                "or new directory"
+            )
         fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             status = os.fstat(fd)
             if why_not_own(status, b".", fd) or others_may_write(status, fd):
-                raise OutputExistsError(f"writable by other users: {shown(self.path)}: chmod 700 it, or choose another")
+                raise OutputExistsError(
+                    f"the spool directory of listen() is writable by other users: {shown(self.path)}: chmod 700 it, "
+                    "or choose another"
+                )
         finally:
             os.close(fd)
 
@@ -212,7 +221,10 @@ class Spool:
             with contextlib.ExitStack() as undo:
                 undo.callback(os.close, fd)
                 if not try_lock(fd):
-                    message = f"spool in use by another stream: {shown(self.path)}: stop it, or choose another"
+                    message = (
+                        f"the spool directory of listen() is in use by another stream: {shown(self.path)}: stop that "
+                        "stream, or choose another directory"
+                    )
                     raise OutputExistsError(message)
                 undo.pop_all()
         return fd

@@ -93,14 +93,18 @@ class Senders:
             except FileNotFoundError:
                 return {}
         if not text.startswith(_HEAD):
-            raise CorruptionError(f"invalid sender file: {shown(self._path)}: remove it, and all senders start over")
+            raise CorruptionError(
+                f"the spool's sender file is invalid: {shown(self._path)}: remove the file, which resets the resume "
+                "position of every sender"
+            )
         last_entries: dict[str, list[int]] = {}
         for number, entry in enumerate(text.split(b"\n")[1:-1], 2):  # skip a torn last entry: its append never started
             sender, *numbers = entry.decode("ascii", "replace").split(" ")
             if len(numbers) != 5 or not all(field.isdecimal() for field in numbers):
                 where = f"{shown(self._path)}, line {number}"
                 raise CorruptionError(
-                    f"the spool's sender file is damaged: {where}: remove the file, and all senders start over"
+                    f"the spool's sender file is damaged: {where}: remove the file, which resets the resume position "
+                    "of every sender"
                 )
             last_entries[sender] = [int(field) for field in numbers]
         return {

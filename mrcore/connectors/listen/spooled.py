@@ -66,8 +66,8 @@ class SpooledLines:
             return 0
         if self._check(position.offset) != (position.check, position.checked):
             raise InputError(
-                f"spool differs from what was read: {shown(self.path)}, before byte {position.offset:,}: restore the "
-                "spool, or start over with a new state and output"
+                f"the spool file of listen() has changed since the stream read it: {shown(self.path)}, before byte "
+                f"{position.offset:,}: restore the spool, or start over with a new state and output"
             )
         self._offset = position.offset
         return position.offset

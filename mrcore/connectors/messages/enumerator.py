@@ -66,8 +66,8 @@ def list_partitions(source: StreamSource) -> dict[str, SourcePartition]:
         is_valid = isinstance(partition, SourcePartition) and isinstance(partition.name, str) and partition.name
         if not is_valid or not partition.first <= partition.end or source.prefix + partition.name in partitions:
             raise UsageError(
-                f"{type(source).__name__}.partitions() returned {partition!r}: return a mr.SourcePartition for each, "
-                "with a name of its own and first <= end"
+                f"{type(source).__name__}.partitions() returned {partition!r}: return a mr.SourcePartition for each "
+                "partition, with a unique name and first <= end"
             )
         partitions[source.prefix + partition.name] = partition
     return partitions
@@ -203,9 +203,9 @@ class MessageEnumerator(PartitionEnumerator):
     def _find(self, url: str, listed: dict[str, SourcePartition]) -> SourcePartition:
         if url not in listed:
             raise InputError(
-                f"the stream has read {shown(url)}, but the source has only {len(listed):,} other partitions: restore "
-                "it, or start over with a new state and output. If an upgrade removes it, first start the old program "
-                "once more, and stop it"
+                f"the stream has read {shown(url)}, but that partition is missing, and the source has only "
+                f"{len(listed):,} other partitions: restore the partition, or start over with a new state and "
+                "output. To remove it in an upgrade, first start the old program once more, and stop it"
             )
         return listed[url]
 

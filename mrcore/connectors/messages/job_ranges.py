@@ -130,7 +130,9 @@ class JobRanges:
         ):
             ends = {span.name: span.end for span in earlier.ranges}
             if any(partition.end > ends.get(partition.name, partition.first) for partition in listed.values()):
-                self._tell(f"{_name_of(source)} has grown: the job reads only the offsets that it began with")
+                self._tell(
+                    f"{_name_of(source)} has grown: the job reads only the messages that existed when it started"
+                )
             return earlier
         else:
             ranges = self._present_ranges(number, source, listed)

@@ -357,7 +357,7 @@ def describe_gap(url: str, position: OffsetPosition, partition: SourcePartition)
             f"{contents}"
         )
     cause = "messages have expired" if position.offset < partition.first else "the log was truncated or restored"
-    return f"{cause}: {shown(url)}: the next offset to read is {position.offset}, but it has {contents}"
+    return f"{cause}: {shown(url)}: the next offset to read is {position.offset}, but the partition has {contents}"
 
 
 def checked_messages(reader: SourceReader, result: Any, offset: int) -> Messages:

@@ -127,8 +127,8 @@ class _Cursor:
         partition = check_log(self._whole, self.url, partitions)
         if self.offset < partition.first:
             raise InputError(
-                f"messages have expired: {shown(self.url)}: the job reads from offset {self.offset}, but it has "
-                f"{_offsets_of(partition)}: keep messages longer, or begin later with start="
+                f"messages have expired: {shown(self.url)}: the job reads from offset {self.offset}, but the "
+                f"partition has {_offsets_of(partition)}: keep messages longer, or begin later with start="
             )
         if status is ReadStatus.OUT_OF_RANGE:  # for example after a leader change
             self._is_assigned = False
@@ -149,14 +149,19 @@ def check_log(span: MessageRange, url: str, listed: Mapping[str, SourcePartition
     partition = listed.get(url)
     job_reads = f"the job reads {_wanted(span, url)}"
     if partition is None:
-        raise InputError(f"{job_reads}, but the source has only {len(listed):,} other partitions: restore it")
+        raise InputError(
+            f"{job_reads}, but that partition is missing, and the source has only {len(listed):,} other partitions: "
+            "restore the partition"
+        )
     if partition.log_id != span.log_id:
         raise InputError(
             f"a log was deleted and created again, or is on another server: {job_reads} with ID {span.log_id}, but its "
             f"ID is {partition.log_id}, and it has {_offsets_of(partition)}: {_AGAIN}"
         )
     if partition.end < span.end:
-        raise InputError(f"a log was truncated or restored: {job_reads}, but it has {_offsets_of(partition)}: {_AGAIN}")
+        raise InputError(
+            f"a log was truncated or restored: {job_reads}, but the partition has {_offsets_of(partition)}: {_AGAIN}"
+        )
     return partition
 
 

@@ -54,9 +54,13 @@ def _check(session: Session, address: Address, name: TableName | None) -> Iterat
     if not syncs:
         yield DatabaseFinding("warning", "server", "fsync is off, so a power failure may lose commits: turn it on")
     if encoding != "UTF8":
-        yield DatabaseFinding("warning", "server", f"its encoding is {encoding}, which lacks characters: use UTF8")
+        yield DatabaseFinding(
+            "warning", "server", f"its encoding is {encoding}, which cannot store all Unicode characters: use UTF8"
+        )
     if session.server_version < NULLS_NOT_DISTINCT_SINCE:
-        yield DatabaseFinding("warning", "server", "null keys need version 15: call fill_null() on the key columns")
+        yield DatabaseFinding(
+            "warning", "server", "null keys need PostgreSQL 15 or later: call fill_null() on the key columns"
+        )
     if not may_stage:
         text = "key=, skip_bad and row-level security need temporary tables: grant TEMPORARY on the database"
         yield DatabaseFinding("warning", "privileges", text)

@@ -85,8 +85,8 @@ class PostgresSink(StreamSink):
         has_time = any(user_columns[name].type == "timestamp" for name in user_layout.key)
         if REPLACES in optional and has_time and not any(bound in user_layout.key for bound in BOUNDS):
             raise UsageError(
-                f"sessions that merge cannot be found by this key: {self._place}: keep the column {BOUNDS[0]!r} under "
-                "that name, and put it into key="
+                f"key= has no window bound, so the rows of sessions that merge could not be replaced: {self._place}: "
+                f"keep the column {BOUNDS[0]!r} under that name, and put it into key="
             )
 
     def open(self, stream_id: str) -> SinkCursor | None:
@@ -228,8 +228,8 @@ class PostgresSink(StreamSink):
         statements = self._statements
         if (copied := session.copy(statements.copy, pieces)) != count:
             raise UsageError(
-                f"PostgreSQL took {copied:,} of {count:,} rows: {self._place}: remove the trigger that drops or "
-                "redirects rows, or pass key="
+                f"PostgreSQL inserted only {copied:,} of {count:,} rows: {self._place}: remove the trigger that "
+                "drops or redirects rows, or pass key="
             )
         if not statements.is_direct:
             session.run(statements.apply(statements.staging) + ("; commit" if commits else ""))
