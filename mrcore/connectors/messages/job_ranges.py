@@ -156,8 +156,8 @@ class JobRanges:
             end = max(start, min(partition.end, stable_ends.get(partition.name, partition.end)))
             if end < partition.end:
                 self._tell(
-                    f"{shown(url)} has an open transaction: the job reads the messages before offset {end}, and not "
-                    f"those up to {partition.end - 1}"
+                    f"{shown(url)} has an open transaction: the job reads the messages before offset {end}, and "
+                    f"leaves out offsets {end} to {partition.end - 1}"
                 )
             ranges.append(MessageRange(number, partition.name, partition.log_id, start, end))
         return ranges
