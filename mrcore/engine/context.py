@@ -264,7 +264,9 @@ class Context:
             if type(name) is not str or not name or not name.isprintable():
                 raise UsageError(f"a counter name must be non-empty printable text: {name!r}")
             if len(name) > NAME_MAX or len(self._counters) >= COUNTERS_MAX:
-                raise UsageError(f"a task may have {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters")
+                raise UsageError(
+                    f"a task may have at most {COUNTERS_MAX} counters, with names of up to {NAME_MAX} characters"
+                )
             if name in RESERVED:
                 raise UsageError(f"counter name is reserved by mrcore: {name}: choose another one")
             counter = self._counter_class()
@@ -350,7 +352,10 @@ class Context:
         """
         for name, counter in self._counters.items():
             if type(counter.value) is not int:
-                raise UserCodeError(f"a counter's value was assigned: {name}: {counter.value!r}: call add()")
+                raise UserCodeError(
+                    f"a counter's value was assigned directly: {name}: {counter.value!r}: call add() to change a "
+                    "counter"
+                )
         return tuple((name, self._counters[name].value) for name in sorted(self._counters))
 
 

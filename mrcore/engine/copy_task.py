@@ -61,5 +61,7 @@ def checked_path(name: bytes, expected_size: int, env: TaskEnv) -> bytes:
     with reading(path):
         size = os.path.getsize(path)
     if size != expected_size:
-        raise CorruptionError(f"corrupt part file: {shown(path)}: {size} bytes, not {expected_size}: run the job again")
+        raise CorruptionError(
+            f"corrupt part file: {shown(path)}: it has {size} bytes, not {expected_size}: run the job again"
+        )
     return path

@@ -191,7 +191,7 @@ class Runner:
     def stopped(self, start: StartAttempt) -> Outcome:
         """Removes the files of an attempt that was interrupted, and returns its outcome."""
         remove_output(self._env.file(str(start.attempt).encode()))
-        return Outcome(failure=FailureClass.CANCELLED, text="it was told to stop")
+        return Outcome(failure=FailureClass.CANCELLED, text="the attempt was cancelled")
 
     def take_spans(self, received_ns: int, started_ns: int) -> tuple[tuple[str, int, int], ...]:
         """Returns the run, sync and publish intervals of the last attempt, relative to ``received_ns``.

@@ -75,8 +75,9 @@ def find_finished(
             )
         if getattr(sink, "is_external", False):
             raise OutputExistsError(
-                f"cannot resume: {shown(main.path)}: it is complete, and another sink of the job may have its rows "
-                "already: check that destination, and run its sink alone if it lacks them"
+                f"cannot resume: {shown(main.path)}: it is complete, but another sink of the job may or may not have "
+                "received its rows: check that sink's destination, and if the rows are missing, run the job with "
+                "only that sink"
             )
         outputs.append(output)
     outdated = next((finished for finished in outputs if finished is not None and finished.outdated), None)

@@ -319,7 +319,7 @@ def upgrade_note(old: Identity, new: Identity, reused_stages: Collection[int]) -
     if reused_stages:
         stage_count = f"{len(reused_stages)} of {len(new.stages)} stages"
         return f"{prefix}: finished tasks are reused in {stage_count}, and the rest runs again, {reason}"
-    return f"{prefix}: all of it runs again, {reason}"
+    return f"{prefix}: the whole job runs again, {reason}"
 
 
 def changed_code(old: Identity, new: Identity) -> str | None:
@@ -357,7 +357,7 @@ def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
             and isinstance(new_value, list)
             and len(old_value) != len(new_value)
         ):
-            return f"the job has {len(new_value)} results, had {len(old_value)}"
+            return f"the job has {len(new_value)} results, but the earlier run had {len(old_value)}"
         subject = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
@@ -410,11 +410,13 @@ def _changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionSta
     for old_state, new_state in zip(old, new, strict=False):
         prefix = f"input changed: {shown(new_state.url)}"
         if old_state.log_id != new_state.log_id:
-            return f"{prefix}: the ID of its log is {new_state.log_id}, was {old_state.log_id}"
+            return (
+                f"{prefix}: the ID of its log is {new_state.log_id}, but in the earlier run it was {old_state.log_id}"
+            )
         if old_state != new_state:
             return (
-                f"{prefix}: its offsets are {new_state.start} up to {new_state.end}, were {old_state.start} up to "
-                f"{old_state.end}"
+                f"{prefix}: its offsets are {new_state.start} up to {new_state.end}, but the earlier run read "
+                f"{old_state.start} up to {old_state.end}"
             )
     return (
         None

@@ -204,7 +204,8 @@ class JobScope:
         """Opens the sinks, the work directory and the disk budget, and loads the earlier run's work if resuming."""
         if (stack_bytes := make_stack(_STACK_LEAST, _STACK_BYTES)) < _STACK_LEAST:
             raise MrcoreError(
-                f"not enough stack: {stack_bytes:,} bytes: raise the limit (ulimit -s {_STACK_BYTES >> 10})"
+                f"not enough stack: only {stack_bytes:,} bytes are available: raise the limit (ulimit -s "
+                f"{_STACK_BYTES >> 10})"
             )
         sinks = self._sinks
         main = self._sinks.main
@@ -348,7 +349,9 @@ class JobScope:
             )
         remote_paths = (source.path for source in self._inputs if find_remote(source.path) is not None)
         if (remote := next(remote_paths, None)) is not None:
-            raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
+            raise InputError(
+                f"the input is on another machine: {shown(remote)}: run the job there with --executor cluster"
+            )
         from mrcore.executors.worker_process import check_not_worker
 
         check_not_worker()
@@ -406,8 +409,8 @@ class JobScope:
             problem = f"a job with verified results cannot write parts to a store: {shown(store_url)}"
             raise UsageError(f"{problem}: write them to a local directory")
         if target_cluster.proves and self._snapshots.messages is not None:
-            problem = "coordinators that check each other cannot run a job on a source of messages"
-            raise UsageError(f"{problem}: write its rows to files first, with another executor")
+            problem = "a cluster with Byzantine fault-tolerant coordinators cannot run a job on a source of messages"
+            raise UsageError(f"{problem}: write the messages to files first, with another executor")
         job_files = self._place(0, streams=False)
         task = self._options.task
         executor = ClusterExecutor(

@@ -130,7 +130,9 @@ class JobResult(NamedTuple):
         yield from self.elements or ()
         for path, read in zip(self.outputs, self.readers, strict=True):
             if (dataset := dataset_of(os.fsencode(path))) is not None:
-                raise InputError(f"stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()")
+                raise InputError(
+                    f"the output is stored on the workers: cluster:{shown(dataset)}: use a reader like mr.read_text()"
+                )
             with local_copy(os.fsencode(path), must_exist=True) as copy:
                 yield from read(os.fsdecode(copy))
 

@@ -96,7 +96,7 @@ def _check_reads(core: Core, stages: tuple[StageSpec, ...]) -> str | None:
 
 def _gone(name: str) -> str:
     """Returns the error message for a job that depends on the ended job ``name``."""
-    return f"it reads job {name}, which has ended: hold a job until no other one reads it"
+    return f"it reads job {name}, which has ended: a job must be held until all jobs that read its output have finished"
 
 
 def begin(core: Core, ledgers: list[JobLedger]) -> None:

@@ -158,10 +158,13 @@ def _explained(core: Core, loss: Loss) -> str:
         return f"{holder} was lost: check the workers' logs for why they lose their connection"
     if loss.reason is LossReason.UNREACHABLE:
         readers = ", ".join([_shown_worker(core, name) for name in sorted(loss.readers)])
-        remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tries them"
+        remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tests the ports"
         return f"{readers} cannot reach {holder}: {remedy}"
     location = f" on {holder}" if loss.holder else ""
-    return f"it was {loss.reason.value}{location}: check the disk, and what else removes or changes files there"
+    return (
+        f"it was {loss.reason.value}{location}: check the disk, and whether another process removes or changes files "
+        "there"
+    )
 
 
 def _shown_worker(core: Core, name: str) -> str:

@@ -56,7 +56,7 @@ def check_job(stages: tuple[StageSpec, ...], options: JobOptions) -> str | None:
     """Validates a job's stages and options. Returns an error message, or None if they are valid."""
     if not (1 <= options.weight <= _INT64_MAX and 1 <= options.attempts_max <= ATTEMPTS_MAX):
         bounds = f"both must be at least 1, and attempts_max at most {ATTEMPTS_MAX}"
-        return f"weight {options.weight} and attempts_max {options.attempts_max}: {bounds}"
+        return f"invalid weight {options.weight} or attempts_max {options.attempts_max}: {bounds}"
     if not 1 <= options.replicas <= REPLICAS_MAX:
         return f"replicas is {options.replicas}: expected 1 to {REPLICAS_MAX}"
     if not 0 <= options.verify_tasks <= VERIFY_TASKS_MAX:

@@ -91,11 +91,14 @@ def _say(worker: Worker, need: _Need) -> str:
     """Returns a message that explains why ``worker``, the closest match, cannot run a task that requires ``need``."""
     name = worker.name
     if need.build not in ("", worker.build):
-        return f"no worker has its build, {need.build}: {name} has {worker.build or 'not reported a build'}"
+        return (
+            f"no worker has the mrcore build that the job needs, {need.build}: {name} has "
+            f"{worker.build or 'not reported a build'}"
+        )
     if worker.memory_bytes < need.memory_bytes:
         required_mib = -(-need.memory_bytes // _MIB)
         available_mib = worker.memory_bytes // _MIB
-        return f"no worker has enough memory: a task needs {required_mib:,} MiB, and {name} has {available_mib:,}"
+        return f"no worker has enough memory: a task needs {required_mib:,} MiB, and {name} has {available_mib:,} MiB"
     if worker.cpu_milli < need.cpu_milli:
         required_cpus = f"{need.cpu_milli / 1000:g}"
         available_cpus = f"{worker.cpu_milli / 1000:g}"

@@ -47,7 +47,7 @@ class TopK(Several, ColumnAggregate):
             k = column
             column = None
         if type(k) is not int or k < 1:
-            raise UsageError(f"TopK with k={k!r}: use 1 or more")
+            raise UsageError(f"TopK needs an int k of 1 or more, got k={k!r}")
         if column is not None and key is not None:
             raise UsageError(f"TopK of column {column!r} takes no key=: compute a column with with_columns()")
         self.column = column

@@ -94,7 +94,7 @@ class Quantile(Several, ColumnAggregate):
             quantile = column
             column = None
         if isinstance(quantile, bool) or not isinstance(quantile, int | float) or not 0 <= quantile <= 1:
-            raise UsageError(f"Quantile at {quantile!r}: write a number from 0 to 1, such as 0.95")
+            raise UsageError(f"invalid quantile {quantile!r}: write a number from 0 to 1, such as 0.95")
         if interpolate and approx:
             raise UsageError("Quantile(interpolate=True, approx=True): an estimate cannot be interpolated: remove one")
         if nearest and (interpolate or approx):

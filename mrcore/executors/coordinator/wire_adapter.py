@@ -41,7 +41,9 @@ def check_submission(job: str, stages: tuple[StageSpec, ...], options: JobOption
         raise UsageError(error)
     for index, stage in enumerate(stages):
         if sum(stages[source_index].tasks for source_index in stage.reads) > fields.INPUTS_TOTAL_MAX:
-            raise UsageError(f"tasks of stage {index} read more than {fields.INPUTS_TOTAL_MAX} outputs")
+            raise UsageError(
+                f"tasks of stage {index} read more than {fields.INPUTS_TOTAL_MAX} task outputs, which is the limit"
+            )
 
 
 def parse_output_name(name: str) -> AttemptId:

@@ -80,7 +80,7 @@ class LocalJob(Observer):
         disk: DiskBudget | None,
         log: ReplicatedLog,
         control: Settings,
-        kept: Container[int] | None,
+        kept_steps: Container[int] | None,
         *,
         durable: bool,
     ) -> None:
@@ -105,7 +105,7 @@ class LocalJob(Observer):
             parsed_name = parse_step(name)
             if job.outcome:
                 continue
-            if kept is not None and (parsed_name is None or parsed_name[0] not in kept):
+            if kept_steps is not None and (parsed_name is None or parsed_name[0] not in kept_steps):
                 self.coordinator.cancel(name, now_ns)
                 continue
             first_stage = job.specs[0]  # workers must fit the journaled resource needs, which may exceed this run's

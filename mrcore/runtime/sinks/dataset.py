@@ -79,7 +79,10 @@ class DatasetSink(Unresumed):
         if not isinstance(place, ClusterPlace):
             place = ClusterPlace(os.environ.get("MRCORE_COORDINATOR", ""))
         if not place.coordinator:
-            raise UsageError(f"no cluster for the dataset {self._name}: set MRCORE_COORDINATOR, or run the job there")
+            raise UsageError(
+                f"no cluster is configured for the dataset {self._name}: set MRCORE_COORDINATOR, or run the job on a "
+                "cluster"
+            )
         self._writer = DatasetWriter(
             cluster_at(place), self._name, place.replicas, self._note, replaces=self._overwrite
         )

@@ -200,7 +200,9 @@ class DirectorySink:
             return job_is_running(self.path, spelling.output, spelling.overwrite)
         if OUTPUT_WORK in existing_names:
             remedy = f"continue it with {spelling.resume}, or start over with {spelling.overwrite}"
-            return OutputExistsError(f"output of an unfinished job: {shown(self.path)}: {remedy}")
+            return OutputExistsError(
+                f"the directory holds the output of an unfinished job: {shown(self.path)}: {remedy}"
+            )
         remedy = f"choose another directory, or add {spelling.overwrite}, which replaces only mrcore's own files"
         return OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
 
@@ -440,7 +442,7 @@ class DirectorySink:
 def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:
     """Raises UsageError if both ``overwrite`` and ``resume`` are set."""
     if overwrite and resume:
-        remedy = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
+        remedy = f"remove {spelling.resume} to start over, or remove {spelling.overwrite} to continue"
         raise UsageError(f"cannot both resume and overwrite: {remedy}")
 
 

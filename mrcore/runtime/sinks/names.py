@@ -98,11 +98,13 @@ class Target(NamedTuple):
             UsageError: the format does not support compression or formula escaping.
         """
         if escape_formulas and form not in ("csv", "tabs", "tsv"):
-            raise UsageError(f"{self.spelling.formulas} with {form}: it applies only to CSV and TSV: remove it")
+            raise UsageError(
+                f"cannot use {self.spelling.formulas} with {form}: it applies only to CSV and TSV: remove it"
+            )
         if self.compression and form in COLUMNAR:
             remedy = f"name it *.{form}, or write it uncompressed with {self.spelling.compression.format('none')}"
-            combination = f"{COLUMNAR[form].title} inside {self.compression}"
-            raise UsageError(f"{combination} cannot be opened by its readers: {remedy}")
+            combination = f"{COLUMNAR[form].title} files compressed as a whole with {self.compression}"
+            raise UsageError(f"{combination} cannot be opened by readers of that format: {remedy}")
         if self.format not in ("", form) and form not in ("tsv", "text") and self.spelling.output != COMMAND.output:
             actual_format, implied_format = (_METHODS.get(name, name) for name in (form, self.format))
             remedy = f"call write_{implied_format}() for that format" if implied_format in _WRITERS else "rename it"
@@ -152,7 +154,7 @@ def target_of(
         refuse_url(path, "the output of a stream")
     infers_from_name = not single and not is_stream and dataset_of(path) is None
     if infers_from_name and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
-        raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs one")
+        raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs a directory")
     if infers_from_name and names_a_file(path):
         if is_partitioned:
             raise UsageError(f"cannot partition a single file: {shown(path)}: for a directory, name it {shown(path)}/")
@@ -171,7 +173,10 @@ def target_of(
         note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
     if extension in _FOREIGN and extension not in SUFFIXES and not os.path.isdir(path):
         kind = "file" if single else "directory of part files"
-        problem = f"{shown(path)} is a {kind} in another format, because mrcore writes no {extension.decode()} files"
+        problem = (
+            f"{shown(path)} is written as a {kind} whose format does not match its name, because mrcore writes no "
+            f"{extension.decode()} files"
+        )
         note(f"{problem}: {_FOREIGN[extension]}")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""

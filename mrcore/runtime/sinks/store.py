@@ -257,7 +257,10 @@ class StoreSink:
             self._remove_staged([key for key in listing if not key.startswith(WORK)], keeps_coming=True)
             return
         if self.may_resume and any(key.endswith(MARKER) for key in _ours(listing)):
-            note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")
+            note(
+                f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: the whole job "
+                "runs again"
+            )
         work.clear()
         self._remove_staged(listing, keeps_coming=True)
         access.put(self.upload + MARKER, MARKER_TEXT)

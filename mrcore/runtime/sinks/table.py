@@ -78,9 +78,9 @@ def table_of_objects(rows: Sequence[Any], columns: Sequence[Column]) -> Any:
     if len(rows) > QUIET_OBJECT_ROWS_MAX:
         names = [column.name for column in columns if column.type not in PLAIN_TYPES or column.unseen]
         note(
-            "the table was built of Python objects, which is many times slower, because only they reveal the types "
-            f"of {', '.join(map(repr, names)) or 'its columns'}: drop these columns, or call write_parquet() and "
-            "read the file"
+            "the table was built of Python objects, which is many times slower, because the types of "
+            f"{', '.join(map(repr, names)) or 'its columns'} are not known in advance: drop these columns, or call "
+            "write_parquet() and read the file"
         )
     return table_of(rows, columns)
 

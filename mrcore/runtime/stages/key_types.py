@@ -35,7 +35,8 @@ def key_type_of(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
         except KeyTypeError as remedy:
             earlier = origins.get(common, "the tasks before it")
             raise UserCodeError(
-                f"keys of two types: {show_kinds(common)} in {earlier}, {show_kinds(key_type)} in {origin}: {remedy}"
+                f"the job produced keys of two types: {show_kinds(common)} in {earlier}, {show_kinds(key_type)} in "
+                f"{origin}: {remedy}"
             ) from None
     return common
 

@@ -42,7 +42,10 @@ def split_advice(specs: Sequence[TaskSpec], slots: int) -> str:
     size_text = config.show_size(size)
     advice = f"{problem}: pass --split {size_text}, or in Python split={size_text!r} to run() or a write method"
     if any(isinstance(getattr(spec.source, "form", None), Columnar) for spec in specs):
-        return f"{advice}. A split has whole row groups, so write smaller ones if there are few"
+        return (
+            f"{advice}. A split holds whole row groups, so if the input has few row groups, rewrite it with smaller "
+            "ones"
+        )
     return advice
 
 

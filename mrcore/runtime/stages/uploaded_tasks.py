@@ -133,7 +133,7 @@ class JournaledStep:
             if not all(part.name.startswith(self._upload.encode()) for part in read_receipt(path)):
                 entry = None
         if entry is None:
-            problem = f"it has lost the uploaded part of {self._step.name} task {task}"
+            problem = f"it has no record of the uploaded part of {self._step.name} task {task}"
             raise CorruptionError(f"corrupt journal: {shown(self._upload)}: {problem}: run the job again")
         if half == 0 and self._step.reads_input and self._step.tasks[0].code is None:  # else the executor counts it
             self._steps.execution.control.say(Consumed(entry.result.bytes_in))

@@ -96,7 +96,9 @@ def _parse_url(variable: str) -> SplitResult:
     """Validates the endpoint in an environment variable, and returns the URL to which traces are posted."""
     text = os.environ[variable].strip()
     if re.search("://.*[/?#].*@", text):  # part of a password would be mistaken for the host
-        raise UsageError(f"@ after the host: {variable}: write /, ? and # in a password as %2F, %3F and %23")
+        raise UsageError(
+            f"the URL has an @ after the host: {variable}: write /, ? and # in a password as %2F, %3F and %23"
+        )
     try:
         url = urlsplit(text)
         is_valid = url.scheme in ("http", "https") and url.hostname and url.port != 0

@@ -84,7 +84,7 @@ class TraceExport(threading.Thread):
     def _put(self, task: Task) -> None:
         """Queues a task's spans for export, or drops them if the queue is full."""
         if len(self._tasks) >= QUEUE_TASKS:
-            self._complaint = self._complaint or "it accepts them too slowly"
+            self._complaint = self._complaint or "it accepts spans too slowly"
             return
         self._tasks.append(task)
         if len(self._tasks) == BATCH_TASKS:

@@ -341,8 +341,8 @@ def _overflow_error(grouping: Grouping, result_index: int) -> MrcoreError:
 def _list_size_error(grouping: Grouping, result_index: int, bytes_max: int) -> BudgetError:
     """Returns the error for a row whose lists exceed ``bytes_max`` at the result column ``result_index``."""
     return BudgetError(
-        f"lists and strings exceed {bytes_max:,} bytes in one row: {grouping.results[result_index].name}: a task needs "
-        f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
+        f"lists and strings exceed {bytes_max:,} bytes in one row: {grouping.results[result_index].name}: a task "
+        f"needs {LIST_SHARE} times the size of such a row in memory: raise --memory, or lower -j"
     )
 
 

@@ -76,7 +76,7 @@ def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, 
             closed=function.closed,
         )
     except OverflowError:
-        limit = "38 digits" if function.is_wide else "int64 range"
+        limit = "the 38-digit range" if function.is_wide else "int64 range"
         raise UserCodeError(f"{function.name} is out of {limit}: convert its values with cast(float) first") from None
     if not order.moves_rows:
         return results

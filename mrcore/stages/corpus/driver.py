@@ -606,8 +606,8 @@ class Passes(StageTasks):
             columns = [*fields, *columns]
         if len(fields) > SELECTED_FIELDS_MAX:
             note(
-                f"with {len(fields)} fields of reference documents, only adjacent ones are joined: name at most "
-                f"{SELECTED_FIELDS_MAX} to compare every combination of them"
+                f"the reference documents have {len(fields)} selected fields, so only adjacent fields are joined for "
+                f"comparison: name at most {SELECTED_FIELDS_MAX} fields to compare every combination"
             )
         return self.scan("against", self.runs(FIRST + partitions), columns, source=self._reference)
 
@@ -707,7 +707,7 @@ class Passes(StageTasks):
         index_bytes_max = self._table_bytes()
         name = f"verdicts {self._step}"
         if not (example_bytes := sum(result.payload for result in examples)):
-            problem = f"no example has {min(8, step.n)} words or more: {self._show_paths(self._reference)}"
+            problem = f"no reference example has {min(8, step.n)} words or more: {self._show_paths(self._reference)}"
             raise InputError(f"{problem}: name more fields with --against-field (against_field=), or lower -n")
         # The examples are divided among indexes that fit in memory, and the corpus is searched once for each.
         passes = []

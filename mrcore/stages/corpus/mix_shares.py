@@ -75,5 +75,7 @@ def _check_epochs(step: Mix, shares: Sequence[int], available: Sequence[int]) ->
         problem = f"{shown(name)} has {tokens:,} tokens, so its share needs {epochs_needed:.2f} epochs"
         budget = math.floor((step.tokens - len(shares)) * step.max_epochs / epochs_needed)
         epochs = math.ceil(epochs_needed)
-        remedy = f"raise --max-epochs (max_epochs=) to {epochs}, or lower its weight, or --tokens to {budget}"
+        remedy = (
+            f"raise --max-epochs (max_epochs=) to {epochs}, lower the source's weight, or lower --tokens to {budget}"
+        )
         raise InputError(f"{problem}, and at most {step.max_epochs:g} are allowed: {remedy}")

@@ -79,7 +79,7 @@ def write_shards(passes: Passes, step: Tokenize, scattered: Results) -> None:
         )
     passes.write_named("shards", [reads for reads, _ in tasks], lambda task: passes.arguments(numbers=tasks[task][1]))
     if not documents:
-        note("no document is kept, so there is no shard")
+        note("no document is kept, so no token shard is written")
     passes.report.add_section(
         "tokens",
         {

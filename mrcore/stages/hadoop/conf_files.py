@@ -43,7 +43,7 @@ def assignments_in(paths: Iterable[str]) -> list[str]:
             name = present_name(spelling)
             if value := fields.get("value"):
                 if not spelling or "=" in spelling:
-                    raise _invalid(path, f"a property has the name {spelling!r}")
+                    raise _invalid(path, f"a property has the invalid name {spelling!r}")
                 assignment = f"{spelling}={_VARIABLE.sub(_value_of_variable, value)}"
                 if name not in final_names:
                     assignments[name] = assignment
@@ -68,14 +68,18 @@ def _root_of(path: str) -> ElementTree.Element:
     except (LookupError, ValueError) as error:  # the declared encoding is unknown or unsupported
         raise _invalid(path, str(error), "save and declare it as UTF-8") from None
     if _tag_of(root) not in ("configuration", "property"):
-        raise _invalid(path, f"its root is <{_tag_of(root)}>")
+        raise _invalid(path, f"its root is <{_tag_of(root)}>, but must be <configuration> or <property>")
     return root
 
 
 def _properties_in(element: ElementTree.Element, path: str, depth: int) -> Iterator[ElementTree.Element]:
     """Yields the ``<property>`` elements at or below ``element``, following XInclude references to other files."""
     if depth > _DEPTH_MAX:
-        raise _invalid(path, f"more than {_DEPTH_MAX} levels of elements and files", "remove any circular include")
+        raise _invalid(
+            path,
+            f"elements and included files are nested more than {_DEPTH_MAX} levels deep",
+            "remove any circular include",
+        )
     if _tag_of(element) == "property":
         yield element
         return

@@ -133,7 +133,10 @@ def _check_supported(properties: Properties) -> None:
         (OUTPUT_FORMAT, "-outputformat", ("TextOutputFormat",)),
     ):
         if _class_name(text := properties.text(name, supported[0])) not in supported:
-            raise UsageError(f"unsupported Java class: {option} {shown(text)}: files are lines of text: remove it")
+            raise UsageError(
+                f"unsupported Java class: {option} {shown(text)}: only files with lines of text are supported: "
+                "remove the option"
+            )
     # Only validates the value: directories are always read recursively.
     properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)
 
@@ -146,11 +149,16 @@ def _with_input_format(job: StreamingJob, properties: Properties) -> StreamingJo
     if _class_name(properties.text(INPUT_FORMAT)) != "NLineInputFormat":
         if not properties.switch(_IGNORES_KEY, default=True):
             raise properties.error(
-                _IGNORES_KEY, "only NLineInputFormat gives offsets: remove it", "unsupported property"
+                _IGNORES_KEY,
+                "only NLineInputFormat passes byte offsets to the mapper: remove the property",
+                "unsupported property",
             )
         return job
     if job.record_delimiter:
-        raise properties.error(_RECORD_DELIMITER, "NLineInputFormat counts lines: remove one of them")
+        raise properties.error(
+            _RECORD_DELIMITER,
+            "NLineInputFormat counts lines, and cannot use a record delimiter: remove the property or the input format",
+        )
     separator = b""
     if not properties.switch(_IGNORES_KEY, default=False):
         separator = _separator_of(properties, "stream.map.input.field.separator")

@@ -89,8 +89,10 @@ class ShippedFiles:
         total_bytes = sum(map(os.path.getsize, self._sources.values()))
         if total_bytes > FILES_BYTES_MAX and not is_local:
             largest = max(self._sources.values(), key=os.path.getsize)
-            problem = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
-            raise UsageError(f"{problem}: put it where all workers can read it, and name it by its absolute path")
+            problem = f"the shipped files total more than {FILES_BYTES_MAX >> 20} MiB: {shown(largest)} is the largest"
+            raise UsageError(
+                f"{problem}: put that file where all workers can read it, and name it by its absolute path"
+            )
         sorted_sources = sorted(self._sources.items())
         return {
             path: (_data_name(path, number), os.fsdecode(source))
@@ -114,18 +116,24 @@ class ShippedFiles:
         with reading(source):
             os.stat(source)
         if not os.path.isfile(source):
-            raise InputError(f"cannot ship: {shown(source)}: it is not a regular file: save it as one")
+            raise InputError(
+                f"cannot ship: {shown(source)}: it is not a regular file: copy its contents to a regular file"
+            )
         source = os.path.abspath(source)
         for other_path, other_source in self._sources.items():
             is_inside = (path + b"/").startswith(other_path + b"/") or other_path.startswith(path + b"/")
             if is_inside and (other_path, other_source) != (path, source):
                 problem = (
-                    f"two shipped files named {shown(min(path, other_path))}: {shown(other_source)} and {shown(source)}"
+                    f"two shipped files are both named {shown(min(path, other_path))}: {shown(other_source)} and "
+                    f"{shown(source)}"
                 )
                 raise UsageError(f"{problem}: give one another name with -files PATH#NAME")
         self._sources[path] = source
         if len(self._sources) > FILES_MAX:
-            raise UsageError(f"more than {FILES_MAX} shipped files: {shown(source)}: pack them, and use -archives")
+            raise UsageError(
+                f"cannot ship more than {FILES_MAX} files: {shown(source)}: pack the files into an archive, and use "
+                "-archives"
+            )
 
 
 def listed_paths(lists: Iterable[str]) -> list[str]:

@@ -98,7 +98,7 @@ def spans_by_lines(inputs: Sequence[Input], lines_per_map: int) -> list[Span]:
             boundaries.append(file.size)
         if len(spans) + len(boundaries) - 1 > TASKS_MAX:
             remedy = f"raise -D {LINES_PER_MAP}={lines_per_map}"
-            raise UsageError(f"more than {TASKS_MAX:,} map tasks: {shown(file.path)}: {remedy}")
+            raise UsageError(f"the job would need more than {TASKS_MAX:,} map tasks: {shown(file.path)}: {remedy}")
         spans += [
             msgspec.structs.replace(file, start=start, stop=stop) for start, stop in itertools.pairwise(boundaries)
         ]
