@@ -94,7 +94,10 @@ class CorpusStage(StageKind, frozen=True):
         if getattr(job.end, "compression", "") or self.calls_user or job.extracted:
             split_size += -split_size % FRAME  # compressed frames and model batches end at multiples of FRAME
         if inputs.size // split_size > TASKS_MAX:
-            raise UsageError(f"too many map tasks: splits of {split_size:,} bytes: write a larger --split")
+            raise UsageError(
+                f"too many map tasks: splits of {split_size:,} bytes would need more than {TASKS_MAX:,} tasks: write "
+                "a larger --split"
+            )
         is_per_file = split_bytes == 0
         if is_per_file:
             whole_bytes_max = inputs.size

@@ -52,7 +52,10 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
         UsageError: an input is a pipe, or there would be too many tasks.
     """
     if split_bytes and (count := sum([source.size or 0 for source in inputs]) // split_bytes) > TASKS_MAX:
-        raise UsageError(f"too many map tasks: {count:,} splits of {split_bytes:,} bytes: ask for fewer")
+        raise UsageError(
+            f"too many map tasks: {count:,} splits of {split_bytes:,} bytes exceed the limit of {TASKS_MAX:,}: ask "
+            "for fewer map tasks or larger splits"
+        )
     spans = []
     for document, source in enumerate(inputs):
         if source.size is None:
