@@ -4,7 +4,7 @@
 #include "values/mr_ordered.h"
 
 #define ROWS MR_FLAT_ROWS
-#define FIELD_MAX 12 /* maximum bytes of a key part or a field with its size, excluding string content */
+#define FIELD_MAX 12 /* maximum bytes of a key column or a field with its size, excluding string content */
 #define SLACK 32     /* for the tag, and for stores that are wider than their value */
 
 enum { SIZE_LONG = 14, SIZE_NULL = 15 };

@@ -37,7 +37,9 @@ _TYPES: dict[type, str] = {
     float: "float",
 }
 _MICROSECOND = datetime.timedelta(microseconds=1)
-_TRUNCATED = Kind("times_cut", "nanoseconds of durations are truncated", "only copies keep them")
+_TRUNCATED = Kind(
+    "times_cut", "nanoseconds of durations are truncated", "nanoseconds are kept only when a column is copied unchanged"
+)
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
 _WANTED = {
     "time": "it takes dates and timestamps: convert numbers with mr.from_epoch(), and text with str.to_datetime()",

@@ -357,7 +357,7 @@ def _product(expression: Call, argument_types: list[str]) -> str:
     """Returns the type of a product of decimals, whose scale is the sum of the operands' scales."""
     places = sum(scale_of(kind) for kind in argument_types)
     if places >= len(DECIMALS):
-        problem = f"{places} decimal places, and the limit is {len(DECIMALS) - 1}"
+        problem = f"the product would have {places} decimal places, and the limit is {len(DECIMALS) - 1}"
         raise mistyped(expression, f"{problem}: use floats: apply cast(float) to one side")
     return DECIMALS[places]
 

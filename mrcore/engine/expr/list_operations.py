@@ -41,7 +41,7 @@ GIVE_ELEMENT = ("list.get", "list.min", "list.max")
 """The operations that return one element of a list."""
 
 _NUMBERS = ("int", "float", "bool", "uint64", *DECIMALS, *WIDE_DECIMALS)
-_STATE_IT = "state it, as with cast(list[str]) or cast(list[float])"
+_STATE_IT = "state the element type, as with cast(list[str]) or cast(list[float])"
 
 _EXACT = Context(prec=60)  # the thread's context belongs to the user and may have too few digits
 

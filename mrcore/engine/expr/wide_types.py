@@ -88,7 +88,9 @@ def typed_wide(
     else:
         result_places = max(places)
     if result_places >= len(WIDE_DECIMALS):
-        raise mistyped(call, f"{result_places} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}")
+        raise mistyped(
+            call, f"the result would have {result_places} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}"
+        )
     wide_call = Call(f"wide_{name}", tuple([operand for operand, _ in typed_arguments]))
     if call.operation == name and (name == "floor" or common == "uint64"):  # their results are ints
         target_type = "uint64" if common == "uint64" and name in ("add", "multiply", "absolute", "round") else "int"

@@ -68,7 +68,7 @@ def _fail(file: RunFile, offset: int, error_number: int) -> None:
     """Raises the error for a failed block read: an I/O error if ``error_number`` is set, otherwise corruption."""
     if error_number:
         raise read_error(file.path, OSError(error_number, os.strerror(error_number)))
-    raise file.reader.corrupt(offset, "a block is cut off, or fails its checksum")
+    raise file.reader.corrupt(offset, "a block is truncated, or fails its checksum")
 
 
 class Store(ABC):

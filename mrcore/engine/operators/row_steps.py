@@ -132,7 +132,7 @@ class RowProgram:
                 return None
             raise BudgetError(
                 f"the text, matches or words of one row take {error}: a task has {TASK_MEMORY.get():,} bytes of "
-                f"memory, and they may take 1/{ROW_SHARE} of it: raise the memory, or use fewer workers"
+                f"memory, and one row may use at most 1/{ROW_SHARE} of it: raise the memory, or use fewer workers"
             ) from None
 
     def run(self, columns: Columns, room: int = 0) -> Columns:

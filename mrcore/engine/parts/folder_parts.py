@@ -64,5 +64,6 @@ def check_folder_count(count: int) -> None:
     """
     if count > FOLDERS_MAX:
         raise UsageError(
-            f"more than {FOLDERS_MAX:,} partition directories: partition by fewer columns, or by coarser values"
+            f"the output would have more than {FOLDERS_MAX:,} partition directories: partition by fewer columns, or "
+            "by coarser values"
         )

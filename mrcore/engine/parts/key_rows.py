@@ -21,7 +21,7 @@ def not_utf8(column: str, value: bytes) -> BadRecordError:
     if column == "file":
         remedy = "rename it"
     excerpt = f"{value[:SHOWN_BYTES]!r}{'...' if len(value) > SHOWN_BYTES else ''}"
-    return BadRecordError(f"a {column} is not UTF-8, which columns need: {excerpt}: {remedy}")
+    return BadRecordError(f"a {column} is not UTF-8, which a string column requires: {excerpt}: {remedy}")
 
 
 def file_names(path: bytes) -> list[bytes]:

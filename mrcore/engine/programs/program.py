@@ -267,7 +267,11 @@ class Program:
             self._exited_at = now
         elif now - self._exited_at > CHILDREN_GRACE_S and (self._has_writers() or self._descendants()):
             self._check_status()
-            raise self._failure("left child processes behind", self._status(), "let it wait for them, or end them")
+            raise self._failure(
+                "left child processes behind",
+                self._status(),
+                "make the program wait for its child processes, or terminate them",
+            )
 
     def _has_exited(self) -> bool:
         assert self._process is not None

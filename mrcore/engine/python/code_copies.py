@@ -135,7 +135,9 @@ def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | 
     if fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
         return current
     if make is None:
-        raise pickle.UnpicklingError(f"{name[1]} has changed, and there is no copy of it")
+        raise pickle.UnpicklingError(
+            f"cannot unpickle {name[1]}: its definition has changed, and the pickle has no copy of the original"
+        )
     return make(*arguments)
 
 

@@ -67,16 +67,16 @@ def differ(actual_types: Types, target_types: Types) -> bool:
 
 
 class Retyped:
-    """Iterates over blocks of a file's lines, rewritten from the column types ``found`` to ``wanted``.
+    """Iterates over blocks of a file's lines, rewritten from ``source_types`` to ``target_types``.
 
     Attributes:
         types: the column types after the lines produced so far.
     """
 
-    def __init__(self, path: bytes, found: Types, wanted: Types) -> None:
+    def __init__(self, path: bytes, source_types: Types, target_types: Types) -> None:
         self._path = path
-        self._found = found
-        self.types = wanted
+        self._found = source_types
+        self.types = target_types
 
     def __iter__(self) -> Iterator[bytes]:
         blocks: list[bytes] = []

@@ -113,8 +113,8 @@ class UserErrors:
                 raise _wrapped(error, str(error), where, record) from error
             case RecordTooLarge():
                 raise BudgetError(
-                    f"a record of {error.size:,} bytes: {where()}: a task has {self._memory:,} bytes of memory: "
-                    "raise --memory, lower -j, or yield smaller values"
+                    f"a record of {error.size:,} bytes is too large: {where()}: a task has {self._memory:,} bytes of "
+                    "memory: raise --memory, lower -j, or yield smaller values"
                 ) from None
             case MemoryError():
                 text = "out of memory in user code"

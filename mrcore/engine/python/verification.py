@@ -116,8 +116,8 @@ def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) 
         raise _broken(
             "combine() is not associative",
             key,
-            f"the values {_show(sample)} give {_show(expected)}, but its own output for them, {_show(once)}, gives "
-            f"{_show(twice)}",
+            f"the values {_show(sample)} give {_show(expected)}, but running combine() again on its own output, "
+            f"{_show(once)}, gives {_show(twice)}",
         )
 
 
@@ -202,4 +202,4 @@ def _show(value: Any) -> str:
 
 
 def _broken(problem: str, key: Any, counterexample: str) -> UserCodeError:
-    return UserCodeError(f"{problem}: key {_show(key)}: {counterexample}: fix it, or remove it")
+    return UserCodeError(f"{problem}: key {_show(key)}: {counterexample}: fix or remove the function")

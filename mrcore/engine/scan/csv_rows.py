@@ -205,7 +205,7 @@ class CsvRows:
             if b"\\" + form.quote.encode() in row[: offset + 1] and not form.escape:
                 return f"if a backslash escapes quotes, write --escape '\\'; {skip}"
             lazy_advice = (
-                "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to read stray ones as text, or "
+                "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to read stray quotes as text, or "
             )
             return f"write {lazy_advice}--quote '' if quotes have no meaning here; {skip}"
         if fault == "unnamed" or (fault == "many fields" and form.trailing):
@@ -296,7 +296,7 @@ def count_rows(fd: int, form: Csv, header: Header, offset: int, stop: int, size:
         if not parsed_bytes:
             if len(buffer) >= ROW_MAX:
                 raise BadRecordError(
-                    f"a row of {len(buffer):,} bytes or more: byte {offset}: check for an unclosed quote"
+                    f"a row of {len(buffer):,} bytes or more is too long: byte {offset}: check for an unclosed quote"
                 )
             buffer += bytes(len(buffer))
         # Move the incomplete last row to the front of the buffer.

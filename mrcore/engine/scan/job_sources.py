@@ -116,8 +116,8 @@ def _loaded(text: str) -> Sequence[JobSource]:
         sources: list[JobSource] = pickle.loads(pickled)
     except ModuleNotFoundError as error:
         raise SerializationError(
-            f"a module of the source of messages, or of decode=, is missing in the worker: {error.name}: install it "
-            "there, or define them in the program's script"
+            "a module that the source of messages or the decode= function needs is missing in the worker: "
+            f"{error.name}: install it there, or move its code into the program's script"
         ) from error
     except MrcoreError:
         raise

@@ -157,7 +157,7 @@ class JsonRows:
                 remedy += "read it without follow=True, or write one object per line, as jq -c does"
                 if is_url(span.path):  # the planner inspects only the first input and a sample of the others
                     remedy = "this file has an array or multi-line objects, unlike the files that were sampled: "
-                    remedy += "name this object first, before the prefix or pattern"
+                    remedy += "list this file as the first input, before the prefix or pattern"
         ellipsis = "..." if len(excerpt) > SHOWN_BYTES else ""
         return BadRecordError(
             f"{self.fault_of(reader)[1]}: {location}: {shown(excerpt[:SHOWN_BYTES])}{ellipsis}: {remedy}"
@@ -175,7 +175,7 @@ class JsonRows:
 
     def _too_long(self, size: int) -> BudgetError:
         return BudgetError(
-            f"a row of {size:,} bytes or more, with more values than fit into memory: {show_input(self._path)}: "
+            f"a row of {size:,} bytes or more has more values than fit into memory: {show_input(self._path)}: "
             f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
         )
 

@@ -157,7 +157,7 @@ class MessageReader:
         longest = max(filter(None, values), key=len, default=b"")
         if len(longest) > self._memory // ROW_SHARE:
             raise BudgetError(
-                f"a message of {len(longest):,} bytes: {shown(self._url)}, offset "
+                f"a message of {len(longest):,} bytes is too large: {shown(self._url)}, offset "
                 f"{self._messages.offsets[values.index(longest)]}: a task has {self._memory:,} bytes of memory, and "
                 f"messages may take 1/{ROW_SHARE} of it: raise --memory (memory=), or lower -j (workers=)"
             )

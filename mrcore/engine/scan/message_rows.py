@@ -87,7 +87,9 @@ def error_of(letter: SkippedRow) -> BadRecordError:
     excerpt = shown(letter.text[:SHOWN_BYTES]) + ("..." if len(letter.text) > SHOWN_BYTES else "")
     remedy = "check the reader's format and the types of its columns"
     if letter.column:
-        remedy = f"change its type with types={{{letter.column!r}: ...}} or schema=, in a stream with upgrade=True"
+        remedy = (
+            f"change its type with types={{{letter.column!r}: ...}} or schema=, and for a stream also pass upgrade=True"
+        )
     return BadRecordError(": ".join(filter(None, [letter.reason, location, excerpt, remedy])))
 
 
@@ -442,8 +444,14 @@ def _failure_of_server(error: BaseException | None) -> MrcoreError | None:
         statuses.append(getattr(getattr(error, "response", None), "status_code", None))
         if status := next((code for code in statuses if isinstance(code, int) and 400 <= code < 600), 0):
             if status in (401, 403):
-                return AuthenticationError(f"the server of decode= has answered {status}: check the function's login")
-            return None if status == 404 else Unavailable(f"the server of decode= has answered {status}: check it")
+                return AuthenticationError(
+                    f"the server that the decode= function calls has answered {status}: check the function's login"
+                )
+            return (
+                None
+                if status == 404
+                else Unavailable(f"the server that the decode= function calls has answered {status}: check that server")
+            )
         is_http_error = error_type.__name__ == "URLError" or error_type.__module__.partition(".")[0] in _HTTP_CLIENTS
         if is_http_error or isinstance(error, ConnectionError | TimeoutError):
             return Unavailable(f"decode= cannot reach its server: {error_type.__name__}: check its address")

@@ -157,7 +157,7 @@ class Piece(NamedTuple):
             start, stop, rows, mark = _NUMBERS.unpack(data)
             if mark == _MARK and start <= stop and rows >= -1:
                 return cls(start, stop, rows)
-        raise CorruptionError(f"corrupt piece of a decompressed input: {shown(path)}: run the job again")
+        raise CorruptionError(f"corrupt temporary file of a decompressed input: {shown(path)}: run the job again")
 
 
 class PieceCutter:
@@ -165,16 +165,16 @@ class PieceCutter:
 
     Args:
         read: reads the next bytes of the text into a buffer.
-        taken: called with the number of bytes about to be written. It may raise an error to refuse them.
+        on_write: called with the number of bytes about to be written. It may raise an error to refuse them.
         start: the offset in the text of the first byte read. If it is not 0, the first piece may begin inside a record.
     """
 
     def __init__(
-        self, read: Reading, borders: Borders, taken: Callable[[int], None] = lambda size: None, start: int = 0
+        self, read: Reading, borders: Borders, on_write: Callable[[int], None] = lambda size: None, start: int = 0
     ) -> None:
         self._read = read
         self._borders = borders
-        self._taken = taken
+        self._taken = on_write
         self._buffer = bytearray(WINDOW)
         self._start = start  # the offset of the next piece
         self._left = b""  # the text already read past the end of the previous piece

@@ -322,6 +322,7 @@ def too_long(path: bytes, error: TokenTooLong, feed: KeyFeed) -> BudgetError:
     memory = feed.sink.memory
     size_max = feed.sink.memory // feed.sink.key_share
     return BudgetError(
-        f"a {feed.unit} of {error.size:,} bytes or more: {shown(path)}, byte {error.at}: a task has {memory:,} bytes "
-        f"of memory, and only a {feed.unit} of up to {size_max:,} is guaranteed to fit: raise --memory, or lower -j"
+        f"a {feed.unit} of {error.size:,} bytes or more is too large: {shown(path)}, byte {error.at}: a task has "
+        f"{memory:,} bytes of memory, and only a {feed.unit} of up to {size_max:,} bytes is guaranteed to fit: raise "
+        "--memory, or lower -j"
     )

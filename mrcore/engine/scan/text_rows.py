@@ -389,6 +389,6 @@ def mended(files: CsvRows | JsonRows | LineRows, reader: TextReader, row: bytear
 def row_too_long(path: bytes, offset: int, size: int, memory: int) -> BudgetError:
     """Returns the error for a row of at least ``size`` bytes that is too long for a task's ``memory`` budget."""
     return BudgetError(
-        f"a row of {size:,} bytes or more: {shown(path)}, byte {offset}: a task has {memory:,} bytes of memory, and "
-        f"rows are only guaranteed to fit up to 1/{ROW_SHARE} of it: raise --memory, or lower -j"
+        f"a row of {size:,} bytes or more is too large: {shown(path)}, byte {offset}: a task has {memory:,} bytes of "
+        f"memory, and rows are only guaranteed to fit up to 1/{ROW_SHARE} of it: raise --memory, or lower -j"
     )

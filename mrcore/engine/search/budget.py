@@ -107,7 +107,7 @@ class Allowance:
     def _take(self, size: int, purpose: str) -> None:
         """Checks that ``size`` bytes fit. If they need the shared reserve, waits until this task's output is next."""
         if size > self._plan.reserve_bytes:
-            remedy = f"it needs {show_size(size)} or more, and may take half of the budget: raise --memory"
+            remedy = f"it needs {show_size(size)} or more, but may use only half of the memory budget: raise --memory"
             raise BudgetError(f"not enough memory for {purpose}: {shown(self._name)}: {remedy}")
         if size > self._plan.spare_bytes:
             self._wait_for_turn()

@@ -171,7 +171,7 @@ class FileSearch:
                     if count_left <= 0 or source.is_done:
                         break
         except TruncatedError:
-            error = InputError(f"truncated while it was read: {shown(source.name)}: search it again")
+            error = InputError(f"the file was truncated while it was read: {shown(source.name)}: search it again")
         except UsageError:  # caused by the pattern, not by this file
             raise
         except MrcoreError as caught:

@@ -52,7 +52,7 @@ class LineRegex:
             remedy = f"{install_advice('arrow')}; or search for plain text with -F"
             subject = "a pattern of this size"
             if is_unicode:
-                subject = "a pattern that matches characters"
+                subject = "a pattern that matches Unicode characters"
                 remedy = install_advice("arrow")
             raise UsageError(f"{subject} needs RE2, which is in pyarrow: {shown}: {remedy}")
         if max(map(tree.unrolled_size, patterns)) > NODES_MAX:

@@ -137,7 +137,10 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
 
     without_dots = (literal_of(pattern.replace(b".", b"x"), is_extended=is_extended) for pattern in patterns)
     if len(patterns) > SEQUENCES_MAX and None not in without_dots:
-        warn("each dot in the patterns matches any character, which is slow for so many: add -F if they are plain text")
+        warn(
+            "each dot in the patterns matches any character, which is slow with this many patterns: add -F if they "
+            "are plain text"
+        )
     pattern_label = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
     return matcher._replace(regex=LineRegex(for_lines, matches, pattern_label, is_unicode=False))
 

@@ -119,7 +119,10 @@ class _Parser:
             counts = self._repetition(has_operand) if has_operand or self._is_extended else None
             if counts is not None:
                 if not has_operand:
-                    self._warn(f"{show_pattern(self._pattern)} has a repetition of nothing, which has no effect")
+                    self._warn(
+                        f"{show_pattern(self._pattern)} has a repetition operator with nothing to repeat, which has "
+                        "no effect"
+                    )
                 if items:
                     items[-1] = Repeat(items[-1], *counts)
                     last_height += 1
@@ -167,14 +170,14 @@ class _Parser:
             count_min = _count_of(counts[0])
             count_max = _count_of(counts[-1]) if counts[-1] else None
             if max(count_min, count_max or 0) > COUNT_MAX:
-                raise self._invalid(f"a repetition of more than {COUNT_MAX}", "use a smaller count")
+                raise self._invalid(f"a repetition count exceeds {COUNT_MAX}", "use a smaller count")
             if count_max is None or count_min <= count_max:
                 self._at = end + len(self._escape) + 1
                 return count_min, count_max
         if self._is_extended and not (is_numeric and has_operand):
             return None  # the brace is an ordinary character
         valid_forms = "{2}, {2,} or {2,5}" if self._is_extended else r"\{2\}, \{2,\} or \{2,5\}"
-        raise self._invalid("invalid count of a repetition", f"write it as {valid_forms}, or [{{] for the character")
+        raise self._invalid("invalid repetition count", f"write it as {valid_forms}, or [{{] for the character")
 
     def _single(self, *, is_first: bool) -> Node:
         """Parses an atom, and returns its byte set or anchor. ``is_first`` means that it starts an alternative."""
@@ -225,7 +228,8 @@ class _Parser:
                 is_chained = self._pattern.startswith(b"-", self._at) and not self._pattern.startswith(b"-]", self._at)
                 if first is None or last is None or first > last or is_chained:
                     raise self._invalid(
-                        "invalid range", "write it from the lower character to the higher, and a hyphen last"
+                        "invalid range",
+                        "write it from the lower character to the higher, and put a literal hyphen last",
                     )
                 element = byte_range(first, last) & self._all()
             members |= element
@@ -233,7 +237,7 @@ class _Parser:
         contents = self._pattern[start : self._at - 1]
         # Reject [:alpha:], which is a mistake for [[:alpha:]].
         if is_plain and contents.startswith(b":") and contents.endswith(b":") and contents.strip(b":"):
-            raise self._invalid("a class outside brackets", f"write [[{shown(contents)}]]")
+            raise self._invalid("a character class must be inside a bracket expression", f"write [[{shown(contents)}]]")
         return self._all() & ~self._cased(members) if is_negated else self._cased(members)
 
     def _element(self) -> tuple[int, int | None]:
@@ -286,9 +290,7 @@ class _Parser:
 
     def _check_depth(self, depth: int) -> None:
         if depth > DEPTH_MAX:
-            raise self._invalid(
-                f"more than {DEPTH_MAX} groups and repetitions inside each other", "simplify the pattern"
-            )
+            raise self._invalid(f"groups and repetitions are nested more than {DEPTH_MAX} deep", "simplify the pattern")
 
     def _unmatched(self, parenthesis: str) -> UsageError:
         return self._invalid(

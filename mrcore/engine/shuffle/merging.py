@@ -293,8 +293,9 @@ class Merging:
     def _too_large(self, runs: list[RunSegment]) -> BudgetError:
         run = max(runs, key=lambda run: run.segment.block_max)
         return BudgetError(
-            f"not enough memory to merge: {shown(run.path)} and others have records of {run.segment.block_max:,} "
-            f"bytes, and the task has {self.limits.memory:,}: raise --memory, or lower -j"
+            f"not enough memory to merge: {shown(run.path)} and other sorted runs have records of "
+            f"{run.segment.block_max:,} bytes, and the task has {self.limits.memory:,} bytes: raise --memory, or "
+            "lower -j"
         )
 
     def next_path(self) -> bytes:
@@ -369,7 +370,9 @@ class Merging:
         for index, run in enumerate(runs):
             reader = self._reader(run.path)
             if reader.kind != self.kind:
-                raise reader.corrupt(8, f"values of kind {reader.kind} where {self.kind} is merged")
+                raise reader.corrupt(
+                    8, f"the run has values of kind {reader.kind}, but the merge expects kind {self.kind}"
+                )
             blocks.append(_blocks_of(reader, run, buffers[index] if buffers else None))
         return blocks
 

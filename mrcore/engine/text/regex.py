@@ -59,8 +59,8 @@ def compile_tokens(pattern: str, matches_str: bool = False) -> re.Pattern[Any]:
         raise UsageError(f"not a regular expression: {pattern!r}: {error}: see Python's re module") from error
     if regex.groups > 1:
         raise UsageError(
-            f"a regular expression with {regex.groups} groups: {pattern!r}: a word is the match of one group, or the "
-            "whole match: use (?:...) for non-capturing groups"
+            f"the regular expression has {regex.groups} groups, but at most one is allowed: {pattern!r}: a word is "
+            "the match of that group, or the whole match: use (?:...) for non-capturing groups"
         )
     return regex
 

@@ -26,10 +26,10 @@ _HEAP_TYPE = 1 << 9  # Py_TPFLAGS_HEAPTYPE: the type was created at run time, fo
 
 
 class LibraryModules:
-    """Determines and caches which modules belong to libraries. The modules in ``own`` always count as user code."""
+    """Determines and caches which modules belong to libraries. The ``user_modules`` always count as user code."""
 
-    def __init__(self, own: tuple[str, ...] = ()) -> None:
-        self._versions: dict[str, str | None] = dict.fromkeys(own)
+    def __init__(self, user_modules: tuple[str, ...] = ()) -> None:
+        self._versions: dict[str, str | None] = dict.fromkeys(user_modules)
 
     def version(self, module: object) -> str | None:
         """Returns the version of a module's library (empty if it has none), or None for a user module."""

@@ -80,7 +80,7 @@ class LoadedDefinitions:
 
 def definition_at(number: int) -> object:
     """A placeholder in pickles for the definition with this number. :class:`_ProgramUnpickler` resolves it."""
-    raise pickle.UnpicklingError(f"definition {number} is not loaded")
+    raise pickle.UnpicklingError(f"the pickle refers to function or class definition {number}, which is not loaded")
 
 
 class _ProgramUnpickler(pickle.Unpickler):

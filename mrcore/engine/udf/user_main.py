@@ -36,11 +36,12 @@ _BARE: WeakKeyDictionary[type, frozenset[str]] = WeakKeyDictionary()
 class WorkerMain(types.ModuleType):
     """The module that replaces a worker's own ``__main__``."""
 
-    def __init__(self, own: types.ModuleType, spare: Mapping[str, bytes]) -> None:
+    def __init__(self, original_main: types.ModuleType, spare: Mapping[str, bytes]) -> None:
         super().__init__("__main__")
-        self.__spec__ = own.__spec__
-        self.__file__ = getattr(own, "__file__", None)
-        self.mrcore_own = own  # keeps the module alive: it would be cleared when its last reference is dropped
+        self.__spec__ = original_main.__spec__
+        self.__file__ = getattr(original_main, "__file__", None)
+        # Keeps the module alive: it would be cleared when its last reference is dropped.
+        self.mrcore_own = original_main
         self.mrcore_names: set[str] = set()  # the names that the current job has added to this module
         self.mrcore_classes: set[type] = set()  # the classes that fill_class() has filled for the current job
         self.mrcore_is_kept = False  # whether the job's definitions are loaded
