@@ -89,5 +89,7 @@ class _NamingPickler(pickle.Pickler):
         if value.__module__.partition(".")[0] in sys.stdlib_module_names:
             return NotImplemented
         if "<" in value.__qualname__:
-            raise pickle.PicklingError("it has no name")
+            raise pickle.PicklingError(
+                f"cannot pickle {value.__qualname__} by name: it is a lambda or is defined inside a function"
+            )
         return find_named, (value.__module__, value.__qualname__)
