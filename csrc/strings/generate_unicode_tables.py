@@ -62,7 +62,7 @@ def read_checked(path: Path, name: str) -> list[str]:
     """Returns the lines of a Unicode Character Database file, or exits if it is not from :data:`VERSION`."""
     content = path.read_bytes()
     if hashlib.sha256(content).hexdigest() != DIGESTS[name]:
-        raise SystemExit(f"{path} is not {name} of Unicode {VERSION}")
+        raise SystemExit(f"{path} is not {name} of Unicode {VERSION}: its SHA-256 checksum differs")
     return content.decode().splitlines()
 
 

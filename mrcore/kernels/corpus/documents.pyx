@@ -427,7 +427,9 @@ cdef class Documents:
         self.texts.reserve(max(0, min(data.shape[0], ends[self.count] - ends[0])))
         for index in range(self.count):
             if not 0 <= ends[index] <= ends[index + 1] <= ends[self.count] <= data.shape[0]:
-                raise ValueError(f"text {index} is outside its buffer")
+                raise ValueError(
+                    f"text {index} is outside its buffer: the offsets must ascend and lie within the data"
+                )
             size = ends[index + 1] - ends[index] if self.reasons[index] is None else 0
             if size and not self.path.is_utf8(&data[ends[index]], size):
                 faults.append((index, MR_DOCUMENT_NOT_UTF8))

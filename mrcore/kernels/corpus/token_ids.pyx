@@ -39,7 +39,9 @@ cdef class TokenPacker:
         self.is_special = bytearray(entries)
         for special_id in special_ids:
             if not 0 <= special_id < entries:
-                raise ValueError(f"the special id {special_id} is not below {entries}")
+                raise ValueError(
+                    f"the special id {special_id} is out of range: the vocabulary has {entries} entries"
+                )
             self.is_special[special_id] = 1
 
     def pack(self, exporter):
@@ -68,7 +70,7 @@ cdef class TokenPacker:
         for index in range(count):
             memcpy(&token, ids + 8 * index * stride, 8)
             if token >= entries:
-                raise ValueError(f"the token id {<int64_t>token} is not below {entries}")
+                raise ValueError(f"the token id {<int64_t>token} is outside the vocabulary of {entries} entries")
             if is_special[token]:
                 return None
             if self.width == 2:

@@ -69,7 +69,9 @@ cdef class Exploder:
     cdef int set_cell_layout(self, mr_exploded *column, layout, str kind) except -1:
         """Configures ``column`` to read binary-encoded lists with the given layout and element type."""
         if layout.kind != "list" or not (is_nested(kind) or kind == layout.children[0].plain_type):
-            raise ValueError(f"cells of kind {layout.kind} have no elements of type {kind}")
+            raise ValueError(
+                f"cannot explode values of kind {layout.kind}: expected lists with elements of type {kind}"
+            )
         cdef CellCodec codec = CellCodec(layout)
         self.codecs.append(codec)
         column.layout = codec.nodes

@@ -142,7 +142,8 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     if layout is not None:
         if layout.kind != ("struct" if name == "field" else "list") or field >= len(layout.children):
             raise ValueError(
-                f"cannot compute {name} of cells of kind {layout.kind}: wrong kind, or no such field"
+                f"cannot compute {name} of values of kind {layout.kind}: 'field' needs a struct that has the field, "
+                "and the other functions need a list"
             )
         function.layout = layout
         function.codec = CellCodec(layout)

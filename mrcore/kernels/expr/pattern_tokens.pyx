@@ -146,7 +146,9 @@ cdef class MatchFinder:
             matcher.shapes.required = mr_string(matcher.required, len(matcher.required))
         matcher.load_program()
         if matcher.backtracker.program == NULL or matcher.groups > 1:
-            raise ValueError("the search needs a program, and at most one group")
+            raise ValueError(
+                "a tokenizer's regular expression must compile to a native program, and have at most one group"
+            )
         matcher.backtracker.is_bytes = not matches_str
         # An empty match is not a token, and findall() then tries a non-empty match at the same position.
         matcher.backtracker.skips_empty = True

@@ -72,11 +72,13 @@ cdef class MatchFunction(Function):
         self.part_memory = bytearray((len(self.template) + 1) * sizeof(Part))
         self.parts = <Part *><char *>self.part_memory
         if not matcher.groups and self.result not in (CONTAINS, COUNT):
-            raise ValueError(f"{result} needs a group")
+            raise ValueError(
+                f"the regular expression operation {result} needs a group, but the matcher captures none"
+            )
         for index, (text, group) in enumerate(self.template):
             if group >= <int>matcher.groups:
                 raise ValueError(
-                    f"the template refers to group {group} of {matcher.groups}, which is out of range"
+                    f"the template refers to group {group}, but the matcher captures only {matcher.groups} groups"
                 )
             self.parts[index] = Part(mr_string(<const uint8_t *><const char *>text, len(text)), group)
 

@@ -402,7 +402,9 @@ cdef int read_header(ColumnCursor cursor, mr_parquet_header *header) except -1:
     cdef size_t size = buffered(cursor, offset)
     cdef _c.mr_status status = _c.MR_NEED_INPUT
     if not remaining:
-        raise damaged(cursor, f"its pages have {cursor.page_end_row} of the {cursor.rows} rows of their row group")
+        raise damaged(cursor, (
+            f"its pages have only {cursor.page_end_row} of the {cursor.rows} rows of their row group"
+        ))
     while True:
         if size:
             status = _c.mr_parquet_header_read(header, cursor.input.at + (offset - cursor.input_offset), size)
@@ -519,7 +521,9 @@ cdef PageBuffer decompress(ColumnCursor cursor, const mr_parquet_header *header,
     cdef bint is_valid
     start += header.levels_size
     if size > stored * cursor.codec.ratio_max:
-        raise damaged(cursor, f"a page of {stored} compressed bytes cannot have {size} bytes")
+        raise damaged(cursor, (
+            f"a page of {stored} compressed bytes cannot decompress to the declared {size} bytes"
+        ))
     buffer = new_buffer(cursor, size + padding)
     if cursor.codec_number == SNAPPY:
         with nogil:

@@ -158,7 +158,9 @@ cdef class Scan:
                 if not self.period:
                     window = min(window, max(coded_rows_max(cursor), filled) - filled)
         if not window and not filled and self.next < self.stop:
-            raise ValueError(f"a cursor ends at row {self.next}, before row {self.stop}")
+            raise ValueError(
+                f"a Parquet column ends at row {self.next}, but the scan expects rows up to {self.stop}"
+            )
         for cursor in self.cursors:
             if cursor is not None and window:
                 cursor.advance(window)

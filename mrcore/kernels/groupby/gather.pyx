@@ -234,7 +234,9 @@ cdef class GroupReader:
             table: a :class:`GroupTable`, or a :class:`mrcore.kernels.streaming.dense.DenseTable`.
         """
         if self.gather.table != NULL:
-            raise ValueError("results that are lists or need series cannot be read directly from a table")
+            raise ValueError(
+                "aggregates that return lists or need each value of a group cannot be read directly from a table"
+            )
         self.columns.owner = table
         if isinstance(table, DenseTable):
             return self.results_of_dense(table, start, end)
@@ -269,7 +271,7 @@ cdef class GroupReader:
             or table.table.has_partials
         ):
             raise ValueError(
-                "the group table must have the reader's aggregate states and key columns, and no partials"
+                "the group table must have the reader's aggregate states and key columns, and no partial aggregates"
             )
         with nogil:
             _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))
@@ -294,8 +296,8 @@ cdef class GroupReader:
         cdef size_t rows
         if self.gather.table != NULL or self.states is not table.states or self.table.key_count != table.table.by_count:
             raise ValueError(
-                "the group table must have the reader's aggregate states and key columns, and no result may be a "
-                "list or need a series"
+                "the group table must have the reader's aggregate states and key columns, and no aggregate may "
+                "return a list or need each value of a group"
             )
         self.columns.owner = table
         while first < table.table.used:
@@ -328,5 +330,5 @@ cdef class GroupReader:
         if status == _c.MR_OVERFLOW:
             raise OverflowError(self.table.overflowed)
         if status != _c.MR_OK:
-            raise CorruptionError("a record of grouped rows does not parse")
+            raise CorruptionError("corrupt intermediate data: a record of grouped rows does not parse")
         return 0

@@ -128,7 +128,9 @@ cdef class GroupWriter:
         """
         cdef size_t next = 0
         if not table.table.has_partials or not table.table.by_count or table.table.apart:
-            raise ValueError("this table does not count the values of a series")
+            raise ValueError(
+                "expected a table of value counts, which has partial aggregates and the value as its last key column"
+            )
         while next < table.table.used:
             _c.mr_group_records_of_values(&self.records, &table.table, series, &next)
             if sketch is not None:
@@ -272,6 +274,6 @@ def blocks_of(BucketReader reader not None, States states not None):
             blocks.out = out
             blocks.room = len(out)
     if status != _c.MR_OK or _c.mr_group_blocks_finish(&blocks) != _c.MR_OK:
-        raise CorruptionError("a record of grouped rows does not parse")
+        raise CorruptionError("corrupt intermediate data: a record of grouped rows does not parse")
     if blocks.done:
         yield memoryview(out)[:blocks.done]

@@ -125,7 +125,7 @@ cdef class GroupTable:
         self.table.keys = <uint8_t *>self.key_room.address
         self.table.keys_room = self.key_room.size
         if not _c.mr_grouping_open(&self.table, <uint64_t *>self.groups.address, bytes_max // sizeof(uint64_t)):
-            raise MemoryError(f"a row is too large for a table of {bytes_max:,} bytes")
+            raise MemoryError(f"a row is too large for a group table of {bytes_max:,} bytes")
         return 0
 
     @property
@@ -158,7 +158,7 @@ cdef class GroupTable:
                 self.make_key_room()
             else:
                 if not self.table.used:
-                    raise MemoryError(f"a row is too large for a table of {self.bytes_max:,} bytes")
+                    raise MemoryError(f"a row is too large for a group table of {self.bytes_max:,} bytes")
                 self.full = True
                 break
         self.rows += first - start_row
@@ -299,7 +299,9 @@ cdef class SeriesTable(GroupTable):
         """
         cdef mr_series *descriptors = <mr_series *>self.memory.address
         if series >= self.count:
-            raise IndexError(f"series {series} of {self.count} is out of range")
+            raise IndexError(
+                f"value sequence {series} is out of range: the aggregates collect {self.count} sequences per group"
+            )
         descriptors[series].task = task
         descriptors[series].row = row
         self.table.series = &descriptors[series]

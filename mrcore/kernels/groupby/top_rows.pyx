@@ -279,5 +279,5 @@ cdef class TopRecords(BucketReader):
         self.selector.keys = self.sort_keys.bytes
         self.selector.scratch = <mr_bucket_entry *>self.scratch.bytes
         if _c.mr_top_rows_select(&self.selector, self.records.bytes, entries, &count) != _c.MR_OK:
-            raise CorruptionError("a row of a shuffle has no sort key")
+            raise CorruptionError("corrupt shuffle data: a row has no sort key")
         return count

@@ -439,7 +439,7 @@ cdef class Lookup:
                 f"the probe side has a key of types {self.keys.types}, but the table has {table.key_types}"
             )
         if (table.kind == "bloom" and not self.is_filter) or (table.value_types and how not in HOWS[:2]):
-            raise ValueError(f"the table was not built for how={how!r}")
+            raise ValueError(f"the join table was not built for how={how!r}")
         self.buffers = Columns(self.types + table.value_types)
         self.results = Columns(self.types + table.value_types)
         self.codes = Pages(self.buffers.count * _c.MR_BATCH * sizeof(uint32_t))

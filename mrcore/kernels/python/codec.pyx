@@ -289,7 +289,9 @@ cdef class KeyCodec:
         self.begun = 0
         decoded = self.get(&cursor, key + size)
         if cursor != key + size:
-            raise CorruptionError(f"a key of {size} bytes is not of type {show_kinds(self.kinds)}")
+            raise CorruptionError(
+                f"corrupt intermediate data: a key of {size} bytes is not of type {show_kinds(self.kinds)}"
+            )
         return decoded
 
     @cython.final
@@ -319,11 +321,15 @@ cdef class KeyCodec:
         if kind == c"?":
             return get_number(cursor, end, 1) != 0
         if kind == c"n":
-            raise CorruptionError("a key has a value where all keys were None")
+            raise CorruptionError(
+                "corrupt intermediate data: a key has a value in a position that was None in all encoded keys"
+            )
         try:
             return get_decimal(cursor, end) if kind == c"m" else get_temporal(kind, cursor, end)
         except (ArithmeticError, ValueError):
-            raise CorruptionError(f"a key is not of type {show_kinds(self.kinds)}") from None
+            raise CorruptionError(
+                f"corrupt intermediate data: a key is not of type {show_kinds(self.kinds)}"
+            ) from None
 
     cdef bint get_none(self, const uint8_t **cursor, const uint8_t *end) except -1:
         """Consumes an encoded None and returns True, or returns False if the next value only starts like None."""
@@ -355,7 +361,7 @@ cdef class KeyCodec:
         try:
             return str_of(<const uint8_t *>text, size, NULL)
         except UnicodeDecodeError as error:
-            raise CorruptionError(f"a key is not UTF-8: {error}") from None
+            raise CorruptionError(f"corrupt intermediate data: a key is not UTF-8: {error}") from None
 
     cdef tuple get_elements(self, const uint8_t **cursor, const uint8_t *end):
         """Decodes a tuple, which may end early if the type code marks its remaining elements as optional."""
@@ -530,7 +536,7 @@ cdef class ValueCodec:
             try:
                 return str_of(body, number, "surrogatepass")
             except UnicodeDecodeError as error:
-                raise CorruptionError(f"a str is not UTF-8: {error}") from None
+                raise CorruptionError(f"corrupt intermediate data: a str is not UTF-8: {error}") from None
         if tag == PICKLE and self.has_small_pickles:
             container = load_small(body, number)
             if container is not None:
@@ -663,6 +669,8 @@ def decode_values(const uint8_t[::1] data not None, loads):
     values = []
     while cursor < end:
         if value_end(cursor, end) == NULL:
-            raise CorruptionError(f"a value at byte {data.shape[0] - (end - cursor)} does not parse")
+            raise CorruptionError(
+                f"corrupt intermediate data: a value at byte {data.shape[0] - (end - cursor)} does not parse"
+            )
         values.append(codec.decode(&cursor, end))
     return values

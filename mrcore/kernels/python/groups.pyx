@@ -105,7 +105,9 @@ cdef class Groups:
         self.record = self.at
         after = mr_record_decode_bytes(self.at, self.end, &self.next_key, &self.next_size, &self.value, &size)
         if after == NULL:
-            raise CorruptionError(f"a record at {self.end - self.at} bytes before its block's end does not parse")
+            raise CorruptionError(
+                f"corrupt block: the record that starts {self.end - self.at} bytes before the end does not parse"
+            )
         self.last = self.value + size
         self.at = after
         self.records += 1
@@ -146,7 +148,7 @@ cdef class Groups:
                 self.value = value_end(start, self.last)
                 if self.value == NULL:
                     self.over = True
-                    raise CorruptionError("an encoded value does not parse")
+                    raise CorruptionError("corrupt shuffle data: an encoded value does not parse")
                 end[0] = self.value
                 return start
             self.repeat(1, self.take_ones())
@@ -172,7 +174,7 @@ cdef class Groups:
             after = mr_varint_get(self.value + 3, self.last, &zigzag)
         if after == NULL or mr_unzigzag(zigzag) < 1:
             self.over = True
-            raise CorruptionError("a count of values does not parse")
+            raise CorruptionError("corrupt shuffle data: the repeat count of a value does not parse")
         self.value = after
         return mr_unzigzag(zigzag)
 

@@ -48,7 +48,7 @@ cdef uint64_t get_number(const uint8_t **cursor, const uint8_t *end, size_t size
     cdef uint64_t number = 0
     cdef size_t index
     if <size_t>(end - cursor[0]) < size:
-        raise CorruptionError("a key ends inside a number")
+        raise CorruptionError("corrupt intermediate data: an encoded key ends inside a number")
     for index in range(size):
         number = number << 8 | cursor[0][index]
     cursor[0] += size
@@ -81,7 +81,7 @@ cdef bytes get_ended_text(const uint8_t **cursor, const uint8_t *end):
     while True:
         nul = <const uint8_t *>memchr(nul, 0, end - nul) if end > nul else NULL
         if nul == NULL or nul + 1 >= end or nul[1] not in (0, 0xFF):
-            raise CorruptionError("a key ends inside a string")
+            raise CorruptionError("corrupt intermediate data: an encoded key ends inside a string")
         if nul[1] == 0:
             break
         has_zeros = True

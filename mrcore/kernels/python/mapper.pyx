@@ -124,7 +124,7 @@ cdef class Machine:
         elif type(constant) is frozenset and depth == 0:
             self.load_set(constant, value)
         else:
-            raise ValueError(f"a program cannot have this constant of type {type(constant).__name__}")
+            raise ValueError(f"a translated mapper cannot have this constant of type {type(constant).__name__}")
         return 0
 
     cdef int load_text(self, bytes text, mr_mapper_value *value) except -1:
@@ -149,7 +149,7 @@ cdef class Machine:
         for member in members:
             self.load(member, &loaded, 1)
             if not mr_mapper_set_add(slots, value.size, &loaded):
-                raise ValueError("a program cannot have a set of tuples")
+                raise ValueError("a translated mapper cannot have a set of tuples as a constant")
         return 0
 
 

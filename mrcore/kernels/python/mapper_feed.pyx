@@ -74,7 +74,7 @@ cdef class MapperFeed(RecordFeed):
                  Machine machine not None, is_current, cell=None):
         RecordFeed.__init__(self, chain, tokenizer, lower, encoding, cell=cell)
         if encoding is not None and not self.is_utf8:
-            raise ValueError(f"the machine reads bytes and UTF-8, got {encoding}")
+            raise ValueError(f"a translated mapper reads only bytes and UTF-8, got the encoding {encoding}")
         self.machine = machine
         self.is_current = is_current
         self.next_pause = PAUSE_TRIALS_MIN

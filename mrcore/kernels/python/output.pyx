@@ -510,7 +510,7 @@ def lines_of(const uint8_t[::1] block not None):
     while cursor < end:
         cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
         if cursor == NULL:
-            raise CorruptionError("a record of lines does not parse")
+            raise CorruptionError("corrupt intermediate data: a record of output lines does not parse")
         out.put(value, size)
     return (<const char *>out.bytes)[:out.used] if out.used else b""
 
@@ -529,7 +529,7 @@ def put_typed(const uint8_t[::1] block not None, parse, Output output not None):
     while cursor < end:
         cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
         if cursor == NULL:
-            raise CorruptionError("a record of lines does not parse")
+            raise CorruptionError("corrupt intermediate data: a record of output lines does not parse")
         output.begin(key, key_size)
         for line in (<const char *>value)[:size].split(b"\n")[:-1]:
             output.take(parse(line))
@@ -547,10 +547,10 @@ def elements_of(const uint8_t[::1] block not None, loads):
     while cursor < end:
         cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
         if cursor == NULL:
-            raise CorruptionError("a record of elements does not parse")
+            raise CorruptionError("corrupt intermediate data: a record of dataset elements does not parse")
         while value < cursor:
             if value_end(value, cursor) == NULL:
-                raise CorruptionError("an element does not parse")
+                raise CorruptionError("corrupt intermediate data: a dataset element does not parse")
             elements.append(codec.decode(&value, cursor))
     return elements
 
@@ -581,7 +581,7 @@ def first_elements(const uint8_t[::1] block not None, int64_t count):
             next = value_end(next, cursor)
             elements += 1
         if cursor == NULL or next == NULL:
-            raise CorruptionError("a record of elements does not parse")
+            raise CorruptionError("corrupt intermediate data: a record of dataset elements does not parse")
         records += 1
         payload += next - value
         if next < cursor:

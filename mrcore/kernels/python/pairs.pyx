@@ -518,5 +518,5 @@ cdef int64_t[::1] cell_of(object shared):
     """Returns the int64 in which to publish the current record's offset: ``shared``, or a new one if that is None."""
     cdef int64_t[::1] cell = memoryview(bytearray(8)).cast("q") if shared is None else shared
     if not cell.shape[0]:
-        raise IndexError("cell must hold one int64, but is empty")
+        raise IndexError("the buffer for the current record's offset must hold one int64, but is empty")
     return cell

@@ -48,7 +48,7 @@ cdef class ScanBuffer(Sink):
 
     def __init__(self, int64_t[::1] cell not None, on_full, on_empty):
         if not cell.shape[0]:
-            raise IndexError("cell must hold one int64, but is empty")
+            raise IndexError("the buffer for the current record's offset must hold one int64, but is empty")
         self.cell = cell
         self.on_full = on_full
         self.on_empty = on_empty
@@ -107,7 +107,7 @@ cdef class Partition:
 
     def __init__(self, source, steps, ctx, int64_t[::1] cell not None, Calls calls=None, size_t level=0):
         if not cell.shape[0]:
-            raise IndexError("cell must hold one int64, but is empty")
+            raise IndexError("the buffer for the current record's offset must hold one int64, but is empty")
         self.calls = calls
         self.level = level
         self.kinds = [STEPS.index(kind) for kind, _ in steps]

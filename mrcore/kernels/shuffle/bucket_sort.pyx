@@ -64,7 +64,7 @@ cdef class BucketSorter:
         cdef size_t run, half_budget = min(bytes_max // 2, <size_t>DATA_MAX)
         if block_max >= <size_t>3 << 30:
             raise CorruptionError(
-                f"a run claims to have a block of {block_max:,} bytes, but no task writes one so large"
+                f"corrupt sorted run: it declares a block of {block_max:,} bytes, which is larger than any task writes"
             )
         self.runs = [iter(blocks) for blocks in runs]
         self.names = list(names) if names is not None else [f"run {i}" for i in range(len(self.runs))]

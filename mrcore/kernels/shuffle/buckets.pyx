@@ -92,7 +92,7 @@ cdef class BucketWriter:
         """
         cdef size_t needed = _c.mr_buckets_room(key_size, value_size)
         if self.run is None:
-            raise ValueError("no file was begun: call begin() before adding records")
+            raise ValueError("no run file is open: call begin() before adding records")
         if needed > max(<size_t>BUFFER_MIN, min(<size_t>self.scheme[1] // 3, RECORD_MAX)):
             from mrcore.kernels.python.pairs import RecordTooLarge
 
@@ -202,7 +202,7 @@ cdef class BucketReader:
         cdef size_t weight = sort_bytes + (count + 2) * (_c.MR_BUCKETS_WEIGHT_MAX + 16)
         if weight + block_max >= <size_t>3 << 30:
             raise CorruptionError(
-                f"a run claims to have a block of {block_max:,} bytes, but no task writes one so large"
+                f"corrupt sorted run: it declares a block of {block_max:,} bytes, which is larger than any task writes"
             )
         self.names = list(names) if names is not None else [f"run {run}" for run in range(count)]
         self.views = [None] * count

@@ -140,7 +140,7 @@ cdef class Distributor:
         positions = buckets.positions or ((0, 0),) * len(self.splitters)
         boundaries = list(zip(self.splitters, positions, strict=True))
         if boundaries != sorted(boundaries) or list(self.range_starts) != sorted(self.range_starts):
-            raise ValueError("the splitters and cuts of the buckets must ascend")
+            raise ValueError("the splitter keys and the partition boundaries of the buckets must ascend")
         if not (0 < hash_partitions < 1 << 16 and count < 1 << 16):
             raise ValueError(
                 f"too many or too few buckets: got {hash_partitions} partitions (1 to 65,535 allowed) of {count + 1} "

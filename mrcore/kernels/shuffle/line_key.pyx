@@ -21,7 +21,10 @@ cdef class LineKeys:
     def __init__(self, order):
         cdef size_t index
         if order.terminator not in (0, 10) or not (order.separator is None or 0 <= order.separator <= 255):
-            raise ValueError(f"invalid terminator or separator in {order!r}")
+            raise ValueError(
+                f"invalid terminator or separator in {order!r}: the terminator must be NUL or LF, and the separator "
+                "one byte or None"
+            )
         self.order.separator = -1 if order.separator is None else order.separator
         self.order.terminator = order.terminator
         self.order.record_size = order.record_size
@@ -99,7 +102,10 @@ cdef int set_field(_c.mr_key_field *field, key, bint is_record) except -1:
     field.ignore_case = key.ignore_case
     field.reverse = key.reverse
     if not field.start_field or not field.start_char or (key.ignore and key.ordering not in ("text", "version")):
-        raise ValueError(f"invalid sort key: {key!r}")
+        raise ValueError(
+            f"invalid sort key: {key!r}: start positions count from 1, and only text and version orderings can "
+            "ignore characters"
+        )
     cdef bint is_range = field.start_field == 1 and field.end_field == (field.end_char > 0)
     if is_record and (not is_range or field.skip_start_blanks or field.skip_end_blanks):
         raise ValueError(f"the key of a record must be a range of bytes, got {key!r}")

@@ -174,7 +174,7 @@ cdef class NearPanes:
         cdef mr_column *time = &columns.column[self.clock.time]
         cdef int64_t border
         if columns.types != self.clock.types:
-            raise ValueError(f"expected columns of {self.clock.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.clock.types}, got {columns.types}")
         if not _c.mr_places_near(&self.near, &self.clock.clock, time, columns.rows, &border):
             return None
         if border == _c.MR_PLACES_ALL:

@@ -44,7 +44,7 @@ cdef uint64_t NAN_BITS = <uint64_t>0xFFF << 51
 
 
 cdef int raise_corrupt() except -1:
-    raise CorruptionError("a row in keyed state does not parse")
+    raise CorruptionError("corrupt keyed state: a row does not parse")
 
 
 cdef inline bint is_null(const mr_column *column, size_t row) noexcept nogil:

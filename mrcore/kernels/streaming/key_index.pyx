@@ -281,7 +281,7 @@ def find_bytes(tuple indexes not None, bytes key not None, bint only_first):
     cdef bytes values = None, value
     for index in indexes:
         if index is None or index.template_search.is_sum:
-            raise ValueError("find_bytes() needs files with bytes values, got a file of sums or None")
+            raise ValueError("find_bytes() needs files with bytes values, got None or a file with int64 values")
         if index.search(key, &search):
             value = index.guarded_copy(search.record.value, search.record.value_size)
             if only_first:

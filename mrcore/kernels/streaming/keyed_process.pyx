@@ -286,7 +286,9 @@ cdef class RowEncoder:
         self.convert = convert
         self.row = Scratch()
         if max(len(self.names), 1) != self.columns.count:
-            raise ValueError(f"got {len(self.names)} names for {self.columns.count} columns")
+            raise ValueError(
+                f"expected one name per column, got {len(self.names)} names for {self.columns.count} columns"
+            )
 
     cdef int encode(self, object element) except -1:
         """Encodes a yielded element into ``row``, with nulls for missing columns.
@@ -414,7 +416,9 @@ cdef class KeyedCalls:
         self.names = tuple(names)
         self.row = Columns(types)
         if len(self.names) != self.row.count:
-            raise ValueError(f"got {len(self.names)} names for {self.row.count} columns")
+            raise ValueError(
+                f"expected one name per column, got {len(self.names)} names for {self.row.count} columns"
+            )
         self.decoders = [decoder_at(self.row, index) for index in range(self.row.count)]
         self.empty_row = dict.fromkeys(self.names)
         if len(key) == 1 and types[key[0]] not in ("float", "json"):
@@ -687,20 +691,20 @@ cdef class KeyedCalls:
         key.touched = get_time(value.at)
         cursor = mr_varint_get(value.at + WORD, end, &count)
         if cursor == NULL or (count and end - cursor < WORD):
-            raise CorruptionError("the timers of a key do not parse")
+            raise CorruptionError("corrupt keyed state: the timers of a key do not parse")
         if count:
             key.wake_up = get_time(cursor)
             cursor += WORD
         for _ in range(count):
             name = mr_varint_get(cursor + WORD + 1, end, &size) if end - cursor > WORD + 1 else NULL
             if name == NULL or size > <uint64_t>(end - name):
-                raise CorruptionError("the timers of a key do not parse")
+                raise CorruptionError("corrupt keyed state: the timers of a key do not parse")
             key.set_timer(
                 (<const char *>name)[:size].decode("utf-8", "surrogatepass"), get_time(cursor), cursor[WORD] != 0
             )
             cursor = name + size
         if value_end(cursor, end) != end:
-            raise CorruptionError("the state of a key does not parse")
+            raise CorruptionError("corrupt keyed state: the state of a key does not parse")
         try:
             key.state = self.codec.decode(&cursor, end)
         except Exception as error:

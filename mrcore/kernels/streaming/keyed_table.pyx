@@ -164,7 +164,7 @@ cdef class KeyedTable:
                 and not compare(record.key, record.key_size, run_key, WORD + size)
             ):
                 if 0 < record.value_size <= WORD:
-                    raise CorruptionError("the state of a key does not parse")
+                    raise CorruptionError("corrupt keyed state: the state of a key does not parse")
                 value[0] = mr_string(record.value, record.value_size)
                 self.write(hash, key, size, record.value, record.value_size, False)  # cache it, if it fits
                 break
@@ -177,7 +177,10 @@ cdef class KeyedTable:
             return 0
         self.spill()
         if not self.write(hash, key, size, value, value_size, True):
-            raise BudgetError(f"the state of one key has {size + value_size:,} bytes: raise the memory")
+            raise BudgetError(
+                f"the state of one key has {size + value_size:,} bytes, and does not fit in the memory budget: raise "
+                "the memory"
+            )
         return 0
 
     cdef bint write(self, uint64_t hash, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size,

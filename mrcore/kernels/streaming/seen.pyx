@@ -150,8 +150,8 @@ cdef class SeenIds:
         older.pages = Pages(older.known.blocks * _c.MR_BLOOM_WORDS * sizeof(uint32_t))
         if self.memory_bytes - self.slots.size + older.pages.size > self.memory // 2:
             raise BudgetError(
-                f"too little memory: {len(self):,} ids kept for de-duplication: raise the executor's memory, as in "
-                "mr.Local(memory='4GiB'), or --memory"
+                f"too little memory for the {len(self):,} ids kept for de-duplication: raise the executor's memory, "
+                "as in mr.Local(memory='4GiB'), or --memory"
             )
         older.known.words = <uint32_t *>older.pages.address
         older.greatest = _c.mr_seen_know(&self.seen, &older.known)

@@ -78,7 +78,7 @@ cdef class Pieces:
             added_columns[4].numbers,
         )
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         with nogil:
             _c.mr_pieces_find(self.gap, self.grace, columns.column[self.time].numbers,
                               columns.column[self.watermark].numbers, self.number, columns.rows, &outputs)
@@ -256,7 +256,7 @@ cdef class SessionWriter:
                      self.writer.want_text + sessions.want_shown * sizeof(_c.mr_shown),
                      sessions.want_bytes, sessions.want_open, sessions.want_values)
         if self.memory_bytes + needed > self.bytes_max:
-            purpose = "the values of a session" if sessions.want_values else "rows far behind others of their files"
+            purpose = "the values of a session" if sessions.want_values else "rows that are far out of time order"
             raise MemoryError(f"a key needs more than {self.bytes_max:,} bytes for {purpose}")
         self.key.reserve(self.writer.want_key)
         self.out.reserve(self.writer.want_out)

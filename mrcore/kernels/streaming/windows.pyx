@@ -43,7 +43,9 @@ cdef class Clock:
         self.time = time
         self.all = list(range(len(types)))
         if time >= <uint32_t>len(self.types) or _c.mr_type_is_text(Columns((self.types[time],)).column.type):
-            raise ValueError(f"column {time} of {self.types} has no time: it is missing or holds text")
+            raise ValueError(
+                f"column {time} of {self.types} cannot be the event time: it is missing or holds text"
+            )
         if multiply < 1 or divide < 1:
             raise ValueError(f"the time unit must be positive, got a unit of {multiply}/{divide} microseconds")
         self.clock.multiply = multiply
@@ -98,7 +100,7 @@ cdef class Clock:
         cdef mr_column *time = &self.made.column[column_count]
         cdef mr_column *watermark = &self.made.column[column_count + 1]
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         with nogil:
             row_count = _c.mr_clock_run(&self.clock, &columns.column[self.time], columns.rows, selection, time.numbers,
                                     watermark.numbers)
@@ -144,7 +146,7 @@ cdef class Numbers:
         cdef uint64_t first = (partition << ROW_BITS) + row
         cdef size_t i
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         for i in range(columns.rows):
             number.numbers[i] = first + i
         select_rows(columns, self.all, NULL, columns.rows, True, self.made, self.results)
@@ -254,7 +256,7 @@ cdef class Windows:
         cdef mr_column *start = &self.made.column[column_count]
         cdef mr_column *end = &self.made.column[column_count + 1]
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         memset(&cursor, 0, sizeof(cursor))
         while True:
             with nogil:
@@ -345,7 +347,7 @@ cdef class LateForDays:
         cdef size_t late_count = 0
         cdef _c.mr_windows_at cursor
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         memset(&cursor, 0, sizeof(cursor))
         # List the rows that a window accepts, in ascending order. All other rows are late.
         while True:
@@ -416,7 +418,7 @@ cdef class Places:
         cdef _c.mr_places panes
         cdef size_t age, offset = 0
         if columns.types != self.types:
-            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {columns.types}")
         if not columns.rows:
             return
         with nogil:
