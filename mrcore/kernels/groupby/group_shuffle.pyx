@@ -84,8 +84,8 @@ cdef class GroupWriter:
         self.splitters = tuple(splitters or ())
         if splitters is not None and len(splitters) + 1 != buckets.buffer.partitions:
             raise ValueError(
-                f"{buckets.buffer.partitions} partitions need one splitter fewer than that, got {len(splitters)} "
-                "splitters"
+                f"expected {buckets.buffer.partitions - 1} splitters for {buckets.buffer.partitions} partitions, got "
+                f"{len(splitters)} splitters"
             )
         self.bounds = Pages(len(self.splitters) * sizeof(_c.mr_string))
         for index, key in enumerate(self.splitters):

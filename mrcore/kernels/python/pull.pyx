@@ -56,7 +56,9 @@ cdef class ScanBuffer(Sink):
 
     cdef int take(self, object element) except -1:
         if len(self.elements) == BUFFERED_MAX:
-            raise IndexError("the buffer is full")
+            raise IndexError(
+                f"cannot add an element: the buffer is full, at its limit of {BUFFERED_MAX} elements"
+            )
         self.offsets[len(self.elements)] = self.cell[0]
         self.elements.append(element)
         if len(self.elements) == BUFFERED_MAX:

@@ -322,7 +322,7 @@ cdef class EventWriter:
         cdef size_t row
         cdef bint is_late
         if batch.types != self.types:
-            raise ValueError(f"columns of {batch.types}, not of {self.types}")
+            raise ValueError(f"expected columns of types {self.types}, got {batch.types}")
         if position != self.position:
             self.position = position
             self.count = 0
