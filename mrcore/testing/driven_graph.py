@@ -1,4 +1,4 @@
-"""Runs the operators of a stream in the thread of a test, which gives them each row and closes each epoch itself."""
+"""Runs a stream's operators synchronously, for a test that pushes each row and closes each epoch itself."""
 
 from __future__ import annotations
 
@@ -30,19 +30,19 @@ MEMORY = 128 << 20
 
 
 class _NoSink:
-    """Takes the place of the files. Nothing comes to it, because the last function keeps all rows."""
+    """A placeholder for the file sink. It receives no rows, because the last function collects them all."""
 
     def input(self, number: int, *, is_read: bool) -> Take:
         return lambda batch, partition, first: None
 
 
 class DrivenGraph:
-    """The operators that make some rows.
+    """The operator graph of a plan, driven row by row, with its results collected in memory.
 
     Attributes:
-        code: what the planner has made of the rows.
+        code: the planned stream program and its user functions.
         operators: see :class:`mrcore.streaming.operators.graph.OperatorGraph`.
-        changes: the names of the operators of ``changes()``, which give rows only with the early ones, or at the end.
+        changes: the names of the ``changes()`` operators, which emit only on an early firing or at the end.
     """
 
     def __init__(self, rows: Node) -> None:
@@ -61,8 +61,8 @@ class DrivenGraph:
         self._epoch = 0
 
     def push(self, source: int, partition: int, number: int, row: dict[str, Any]) -> None:
-        """Gives a source a row, with the numbers of its partition and of its place there."""
-        columns = next(one.rows.columns for one in self.code.program.sources if one.number == source and one.rows)
+        """Feeds a row to a source, as row ``number`` of the given partition."""
+        columns = next(spec.rows.columns for spec in self.code.program.sources if spec.number == source and spec.rows)
         entry = self.operators.entries[source]
         entry.turn(f"partition {partition}")
         values = {column.name: _value_at(row, column.path or (column.name,)) for column in columns}
@@ -72,7 +72,7 @@ class DrivenGraph:
         feed.finish()
 
     def flush(self) -> None:
-        """Gives the operators the rows that functions have made so far of the row that is being pushed."""
+        """Passes on to the operators the rows that user functions have produced so far from the current row."""
         for fed in self.operators.fed.values():
             fed.feed.finish()
 
@@ -90,20 +90,21 @@ class DrivenGraph:
                 operators.emit(name, [[strand] for strand in strands], self._epoch)
 
     def take_results(self) -> list[Any]:
-        """Returns the rows that have come out since the last call."""
+        """Returns the rows emitted since the last call."""
         results = list(self._results)
         self._results.clear()
         return results
 
 
 def _gives_changes(operator: Stateful) -> bool:
+    """Returns whether an operator is an aggregation without windows, as ``changes()`` uses."""
     if isinstance(operator, PythonAggregate):
         return operator.kind in ("pairs", "groups")
     return isinstance(operator, Count) or (isinstance(operator, Aggregate) and operator.windows is None)
 
 
 def _run_with_panes(functions: ResultFunctions, results: list[Any], row: dict[str, Any]) -> tuple[()]:
-    """Runs functions that append to the results, and gives these the columns that only a sink's lines would have."""
+    """Runs the result functions on a row, and adds to their results the pane columns that a sink would write."""
     panes = {name: row.pop(name) for name in functions.panes}
     count = len(results)
     functions.run(row)
@@ -112,12 +113,14 @@ def _run_with_panes(functions: ResultFunctions, results: list[Any], row: dict[st
 
 
 def _value_at(value: Any, path: tuple[str, ...]) -> Any:
+    """Returns the value at a path of keys in nested dicts, or None if it is missing."""
     for key in path:
         value = value.get(key) if isinstance(value, dict) else None
     return value
 
 
 def _tables_of(code: StreamCode, folder: bytes) -> list[LookupTable]:
+    """Builds the tables of the stream's lookup joins in ``folder``, and returns them memory-mapped."""
     if not code.tables:
         return []
     from mrcore.dataflow.unbounded.join_tables import write_join_table

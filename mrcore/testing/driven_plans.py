@@ -1,4 +1,4 @@
-"""Changes the plan of a dataset for a :class:`mrcore.testing.StreamDriver`, which may state the time of each row."""
+"""Rewrites a dataset's plan for a :class:`mrcore.testing.StreamDriver`, which can override each row's event time."""
 
 from __future__ import annotations
 
@@ -30,11 +30,12 @@ TIME = f"{HIDDEN}stated time"
 
 
 class Timing:
-    """What a driver and the functions before its clocks tell each other.
+    """The state shared between a StreamDriver and the plan steps that attach event times to its rows.
 
     Attributes:
-        stated: the time of the row that is being pushed; None: its column has it.
-        on_row: gets each row that is about to meet a clock, with its time or None in the column :data:`TIME`.
+        stated: the event time of the row being pushed, or None to read it from the row's time column.
+        on_row: called with each row before it affects the watermark. The column :data:`TIME` has its event time or
+            None.
     """
 
     def __init__(self) -> None:
@@ -46,7 +47,7 @@ class Timing:
 
 
 class _WithTime(RowMaker):
-    """Adds a row's time, in microseconds."""
+    """Adds a hidden column with the row's event time in microseconds, and reports the row to the StreamDriver."""
 
     def __init__(self, timing: Timing, clock: Clock, rows: Node) -> None:
         self._timing = timing
@@ -70,12 +71,12 @@ class _WithTime(RowMaker):
 
 
 def is_played(node: Node) -> bool:
-    """Whether a node is a :func:`mrcore.testing.stream_source`."""
+    """Returns whether a plan node is a :func:`mrcore.testing.stream_source`."""
     return isinstance(node, nodes.Table) and node.paths[:1] == (nodes.PLAYED,)
 
 
 def driven_plan(plan: Node, timing: Timing) -> Node:
-    """Returns the plan of a stream whose sources are those of a test, and whose clocks take its stated times."""
+    """Returns the plan with its test sources turned into streams that use the event times given by the test."""
 
     def change(node: Node) -> Node:
         if isinstance(node, nodes.Table) and is_played(node):
@@ -92,19 +93,17 @@ def driven_plan(plan: Node, timing: Timing) -> Node:
 
 
 def late_plan(windows: Node, next_row: Callable[[Any], Any]) -> Node | None:
-    """Returns the plan of the rows that are too late for some windows; None unless these directly follow a source.
+    """Returns a plan that emits the rows that are late for a window node, or None unless it follows a source.
 
     Args:
-        next_row: returns a row that has come to the clock of the windows, so that no function of the user runs twice.
+        next_row: returns a recorded input row by its number, so that no user function runs twice.
     """
-    between, clocked = steps_above(windows.inputs[0])
+    steps, clocked = steps_above(windows.inputs[0])
     if not isinstance(clocked, nodes.Clocked) or not is_played(steps_above(clocked.input)[1]):
         return None
     source = nodes.FollowedTable((nodes.PLAYED,), nodes.first_source(windows).form, (Column("row", "int"),))  # type: ignore[attr-defined]
     maker = _Replayed(next_row, columns_of(clocked.input))
-    rows = nodes.on_top_of(
-        nodes.Clocked(nodes.Apply(source, "map", maker), replace(clocked.step, ids=())), between[::-1]
-    )
+    rows = nodes.on_top_of(nodes.Clocked(nodes.Apply(source, "map", maker), replace(clocked.step, ids=())), steps[::-1])
     if isinstance(windows, nodes.InSessions):
         return nodes.LateForSessions(rows, windows.by, windows.gap, windows.grace, windows.close_delay)
     assert isinstance(windows, nodes.InWindows)
@@ -112,13 +111,15 @@ def late_plan(windows: Node, next_row: Callable[[Any], Any]) -> Node | None:
 
 
 def steps_before_windows(windows: Node) -> list[Node]:
-    """Returns the steps from the clock of a source to some windows, if all of them are expressions."""
-    between, clocked = steps_above(windows.inputs[0])
-    are_expressions = all(isinstance(step, EXPRESSION_STEPS) for step in between)
-    return between if isinstance(clocked, nodes.Clocked) and are_expressions else []
+    """Returns the steps between ``with_time()`` and a window node, or an empty list unless all are expressions."""
+    steps, clocked = steps_above(windows.inputs[0])
+    are_expressions = all(isinstance(step, EXPRESSION_STEPS) for step in steps)
+    return steps if isinstance(clocked, nodes.Clocked) and are_expressions else []
 
 
 class _Replayed(RowMaker):
+    """Replaces a row that holds only a row number with the recorded row of that number."""
+
     def __init__(self, next_row: Callable[[Any], Any], columns: tuple[Column, ...] | None) -> None:
         self._next_row = next_row
         self.columns = columns

@@ -1,4 +1,4 @@
-"""Checks what a test gives to a :class:`mrcore.testing.StreamDriver`, so that a mistake there is no row of a stream."""
+"""Validates the rows and times passed to a :class:`mrcore.testing.StreamDriver`, so that a faulty test fails early."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def row_of(value: Any, columns: Sequence[Column]) -> dict[str, Any]:
     """Returns a row with all columns; those that are missing are None, as in JSON lines.
 
     Raises:
-        UsageError: it is no row, or a value has another type than its column.
+        UsageError: the value is not a dict of the source's columns, or a value does not match its column's type.
     """
     names = [column.name for column in columns]
     if not isinstance(value, dict) or not all(name in names for name in value):
@@ -43,19 +43,20 @@ def row_of(value: Any, columns: Sequence[Column]) -> dict[str, Any]:
 
 
 def _value_of(value: Any, column: Column) -> Any:
+    """Returns a pushed value converted to its column's type. Raises UsageError if it does not fit."""
     if column.type == "timestamp":
         value = _timestamp_of(value)
-    kinds = _KINDS.get(column.type, (decimal.Decimal, int))
-    is_odd = isinstance(value, bool) and column.type not in ("bool", "json")
-    is_odd |= isinstance(value, datetime.datetime) and column.type == "date"
-    is_odd |= column.type == "int" and isinstance(value, int) and abs(value) > INT_MAX
-    if value is None or (isinstance(value, kinds) and not is_odd):
+    python_types = _KINDS.get(column.type, (decimal.Decimal, int))
+    is_invalid = isinstance(value, bool) and column.type not in ("bool", "json")
+    is_invalid |= isinstance(value, datetime.datetime) and column.type == "date"
+    is_invalid |= column.type == "int" and isinstance(value, int) and abs(value) > INT_MAX
+    if value is None or (isinstance(value, python_types) and not is_invalid):
         return float(value) if isinstance(value, int) and column.type == "float" else value
-    raise UsageError(f"push() of a row with {column.name}={value!r}: the column is of type {column.type}")
+    raise UsageError(f"push() got a row with {column.name}={value!r}: the column is of type {column.type}")
 
 
 def _timestamp_of(value: Any) -> Any:
-    """Returns a time as files give it: in UTC, without a zone. It may be text, or microseconds since 1970."""
+    """Converts text, microseconds since 1970 or an aware datetime to a naive UTC datetime, as file readers do."""
     if isinstance(value, str):
         return OPERATIONS["to_timestamp"].compute(value) or value
     if isinstance(value, int) and not isinstance(value, bool) and EVENT_MIN <= value <= EVENT_MAX:
@@ -66,10 +67,10 @@ def _timestamp_of(value: Any) -> Any:
 
 
 def microseconds_of(time: Any) -> int:
-    """Returns a time that a test gives as such, in microseconds since 1970.
+    """Returns a time argument in microseconds since 1970. A naive datetime is in UTC, as ``ctx.time`` is.
 
     Raises:
-        UsageError: it is neither a whole number nor a datetime. One without a zone is in UTC, as ``ctx.time`` is.
+        UsageError: the time is neither an integer nor a datetime.
     """
     if isinstance(time, datetime.datetime):
         in_utc = time if time.tzinfo is None else time.astimezone(datetime.UTC).replace(tzinfo=None)

@@ -1,19 +1,18 @@
-"""What every executor keeps: a suite of tests for whoever writes one (:mod:`mrcore.executors.base`).
+"""Conformance tests that every executor must pass (:mod:`mrcore.executors.base`).
 
-It is run by pytest, from a class of one's own with a fixture that makes executors::
+To run them with pytest, write a subclass with a fixture that creates executors::
 
     class TestMine(ExecutorContract):
         @pytest.fixture
         def make_executor(self):
             return lambda folder: MyExecutor(folder)
 
-``make_executor(folder)`` answers an executor that has not been entered, with ``folder``, a directory as bytes that is
-there and empty, as the place of its outputs. It may be called more than once in a test. Each test enters what it
-makes, and leaves it.
+``make_executor(folder)`` returns an executor that has not been entered yet. ``folder`` is the path, as bytes, of an
+existing empty directory for its outputs. A test may call it more than once, and enters and exits each executor.
 
-Assertions say more when they fail with ``pytest.register_assert_rewrite("mrcore.testing.executor_contract")``.
+For more detailed assertion failures, call ``pytest.register_assert_rewrite("mrcore.testing.executor_contract")``.
 
-The yardstick is :class:`mrcore.executors.inline.Inline`: an executor writes the bytes that it writes.
+The reference is :class:`mrcore.executors.inline.Inline`: every executor must write the same bytes.
 """
 
 from __future__ import annotations
@@ -47,14 +46,14 @@ if TYPE_CHECKING:
 
 
 class ExecutorContract:
-    """See the module."""
+    """The conformance tests of an executor. A subclass provides the fixture ``make_executor``."""
 
     # ---- results ---------------------------------------------------------------------------
 
     def test_each_task_has_one_result_and_the_second_half_follows_the_first(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """Tasks end in any order; halves do not mix."""
+        """Tasks may finish in any order, but all map results come before all reduce results."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             results = list(executor.run(work.count_step(7)))
@@ -67,7 +66,7 @@ class ExecutorContract:
     def test_a_part_has_the_bytes_and_the_checksum_that_its_result_says(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """It can be read when its result is there, and is right."""
+        """A part file is readable and correct as soon as its result is yielded."""
         work = Work(tmp_path)
         written = b""
         with make_executor(work.folder) as executor:
@@ -78,7 +77,7 @@ class ExecutorContract:
         assert sorted(written.splitlines()) == work.answer()
 
     def test_parts_stay_and_nothing_else_does(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """What the first half wrote is gone with the step, and sockets and the like with the executor."""
+        """Map outputs are removed when the step ends, and sockets and other temporary files when the executor does."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             parts = [result.output for half, result in executor.run(work.count_step(4)) if half == 1]
@@ -86,7 +85,7 @@ class ExecutorContract:
         assert sorted(work.files()) == sorted(parts)
 
     def test_a_step_of_one_half_leaves_its_files(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """They are final."""
+        """The outputs of a step without a reduce phase are final, so they are kept."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             results = [result for _, result in executor.run(Step("map", work.map_specs(3)))]
@@ -95,14 +94,14 @@ class ExecutorContract:
             assert file_check(result.output) == (result.bytes_out, result.check)
 
     def test_no_tasks_are_done_at_once(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Nothing is yielded, and nothing is left."""
+        """A step without tasks yields no results and leaves no files."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             assert list(executor.run(Step("map", ()))) == []
         assert work.files() == []
 
     def test_a_second_half_of_nothing_still_has_its_parts(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """A merge of no files writes empty parts."""
+        """A reduce phase without any map outputs writes empty part files."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             results = list(executor.run(work.count_step(0)))
@@ -111,81 +110,83 @@ class ExecutorContract:
         ]
 
     def test_it_writes_what_inline_writes(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Byte for byte, and its results say the same."""
-        said = []
-        for name, make in (("inline", Inline), ("this one", make_executor)):
+        """The output files and task results are identical to those of the inline executor."""
+        outcomes = []
+        for name, factory in (("inline", Inline), ("this one", make_executor)):
             work = Work(tmp_path / name, text=tmp_path / "in")
-            with make(work.folder) as executor:
+            with factory(work.folder) as executor:
                 results = list(executor.run(Step("map", work.map_specs(5))))
-                results += [each for each in executor.run(work.count_step(5)) if each[0]]
-            said.append(
+                results += [pair for pair in executor.run(work.count_step(5)) if pair[0]]
+            outcomes.append(
                 [
-                    # What a process holds at most depends on the tasks that it had before.
+                    # A process's peak memory depends on the tasks that it ran before.
                     (half, msgspec.structs.replace(result, output=b"", memory=0), read(result.output))
-                    for half, result in sorted(results, key=lambda each: (each[0], each[1].task))
+                    for half, result in sorted(results, key=lambda pair: (pair[0], pair[1].task))
                 ]
             )
-        assert said[0] == said[1]
+        assert outcomes[0] == outcomes[1]
 
     def test_the_second_half_is_made_of_the_results_of_the_first_in_task_order(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """And once."""
+        """The reduce tasks are planned exactly once, from the map results in task order."""
         work = Work(tmp_path)
-        asked: list[list[int]] = []
+        calls: list[list[int]] = []
 
         def specs(results: Sequence[TaskResult]) -> Sequence[TaskSpec]:
-            asked.append([result.task for result in results])
+            calls.append([result.task for result in results])
             return work.reduce_specs()
 
         with make_executor(work.folder) as executor:
             list(executor.run(Step("map", work.map_specs(6), Merge("reduce", PARTITIONS, specs))))
-        assert asked == [list(range(6))]
+        assert calls == [list(range(6))]
 
     def test_steps_follow_each_other_and_do_not_share_files(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """A later step may read what an earlier one wrote."""
+        """A later step may read the outputs of an earlier step."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor:
             maps = [result for _, result in executor.run(Step("map", work.map_specs(3)))]
-            once = [result.output for half, result in executor.run(work.count_step(2)) if half == 1]
+            single_step_parts = [result.output for half, result in executor.run(work.count_step(2)) if half == 1]
             runs = tuple(result.output for result in sorted(maps, key=lambda result: result.task))
-            again = [result.output for _, result in executor.run(Step("reduce", work.reduce_specs(runs)))]
-        assert sorted(work.files()) == sorted([*(result.output for result in maps), *once, *again])
-        assert lines_of(once) == lines_of(again) == work.answer()
+            two_step_parts = [result.output for _, result in executor.run(Step("reduce", work.reduce_specs(runs)))]
+        assert sorted(work.files()) == sorted(
+            [*(result.output for result in maps), *single_step_parts, *two_step_parts]
+        )
+        assert lines_of(single_step_parts) == lines_of(two_step_parts) == work.answer()
 
-    # ---- what is said on the way -------------------------------------------------------------
+    # ---- progress events -------------------------------------------------------------
 
     def test_what_happens_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Stages, an attempt of each task that counts, and bytes, which add up to the input when the step is over."""
+        """The watcher sees each stage, one committed attempt per task, and byte counts that total the input size."""
         work = Work(tmp_path)
-        notes = Notes()
+        recorder = Notes()
         with make_executor(work.folder) as executor:
-            results = list(executor.run(work.count_step(5), notes))
-        stages = [(event.name, event.stage, event.tasks) for event in notes.of(StageBegan)]
+            results = list(executor.run(work.count_step(5), recorder))
+        stages = [(event.name, event.stage, event.tasks) for event in recorder.of(StageBegan)]
         assert stages == [("map", 0, 5), ("reduce", 1, PARTITIONS)]
-        began = {event.attempt for event in notes.of(AttemptBegan)}
-        committed = [event.attempt for event in notes.of(AttemptEnded) if event.outcome == "committed"]
+        began = {event.attempt for event in recorder.of(AttemptBegan)}
+        committed = [event.attempt for event in recorder.of(AttemptEnded) if event.outcome == "committed"]
         assert began.issuperset(committed)
-        assert Counter((one.stage, one.task) for one in committed) == Counter(
+        assert Counter((attempt.stage, attempt.task) for attempt in committed) == Counter(
             (half, result.task) for half, result in results
         )
-        assert sum(event.size for event in notes.of(Consumed)) == len(work.text)
+        assert sum(event.size for event in recorder.of(Consumed)) == len(work.text)
 
     def test_what_functions_say_is_told(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Kind and text."""
+        """The watcher receives the kind and text of each message that a user function logs."""
         work = Work(tmp_path)
-        notes = Notes()
+        recorder = Notes()
         with make_executor(work.folder) as executor:
-            list(executor.run(Step("map", work.python_specs(2, talkative)), notes))
-        heard = sorted((event.kind, event.text) for event in notes.of(Noted))
-        assert heard == [("log", "task 0 was here"), ("log", "task 1 was here")]
+            list(executor.run(Step("map", work.python_specs(2, talkative)), recorder))
+        messages = sorted((event.kind, event.text) for event in recorder.of(Noted))
+        assert messages == [("log", "task 0 was here"), ("log", "task 1 was here")]
 
     # ---- failures ------------------------------------------------------------------------------
 
     def test_an_error_ends_the_step_with_its_own_kind_and_text(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """As if it had been raised here."""
+        """A task's error reaches the caller with the same type and message as if it had been raised locally."""
         work = Work(tmp_path)
         specs = work.map_specs(4)
         specs[2] = msgspec.structs.replace(specs[2], source=TextSource((Span(b"/missing\n", 0, 1, 1),)))
@@ -194,7 +195,7 @@ class ExecutorContract:
         assert str(error[0]) == "cannot read: /missing\\n: no such file or directory"
 
     def test_an_error_of_a_function_has_its_traceback(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """It is where its author looks."""
+        """An error in a user function carries the traceback of the user's code."""
         work = Work(tmp_path)
         with make_executor(work.folder) as executor, fails(UserCodeError) as error:
             list(executor.run(Step("map", work.python_specs(1, failing))))
@@ -203,7 +204,7 @@ class ExecutorContract:
         assert error[0].user_traceback.endswith("ValueError: no such luck")
 
     def test_a_failed_task_leaves_no_file(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Its output is not there, in part or whole."""
+        """A failed task leaves neither a complete nor a partial output file."""
         work = Work(tmp_path)
         bad = msgspec.structs.replace(work.reduce_specs()[0], source=RunSource(names=(work.path,)))
         with make_executor(work.folder) as executor, fails(CorruptionError) as error:
@@ -214,7 +215,7 @@ class ExecutorContract:
     def test_an_error_while_the_second_half_is_made_is_the_steps(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """The same object or one like it."""
+        """An error while planning the reduce tasks reaches the caller with the same type and message."""
         work = Work(tmp_path)
 
         def refuse(results: Sequence[TaskResult]) -> Sequence[TaskSpec]:
@@ -225,23 +226,23 @@ class ExecutorContract:
         assert str(error[0]) == "these results do not fit together"
 
     def test_the_watcher_ends_the_step(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """What it raises comes out as it is, Ctrl-C too, and tasks that would never end do."""
+        """An exception from the watcher, even KeyboardInterrupt, propagates unchanged and stops endless tasks."""
         work = Work(tmp_path)
-        notes = Notes()
+        recorder = Notes()
 
         def check() -> None:
-            if notes.events:
+            if recorder.events:
                 raise KeyboardInterrupt
 
-        notes.check = check  # type: ignore[method-assign]
+        recorder.check = check  # type: ignore[method-assign]
         with make_executor(work.folder) as executor, fails(KeyboardInterrupt):
-            list(executor.run(Step("map", [*work.map_specs(3), work.endless_spec(3)]), notes))
+            list(executor.run(Step("map", [*work.map_specs(3), work.endless_spec(3)]), recorder))
         assert work.is_quiet()
 
     def test_an_error_of_whoever_takes_the_results_ends_the_step(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """Tasks that have not begun are not run."""
+        """After an error in the caller's loop over the results, tasks that have not started are not run."""
         work = Work(tmp_path)
         with fails(ZeroDivisionError), make_executor(work.folder) as executor:
             for _, result in executor.run(Step("map", [*work.map_specs(3), work.endless_spec(3)])):
@@ -255,7 +256,7 @@ class ExecutorContract:
         return set(resources.children(os.getpid()))
 
     def test_who_leaves_early_leaves_nothing_running(self, make_executor: MakeExecutor, tmp_path: Path) -> None:
-        """Even where a task would never end."""
+        """Exiting the executor in the middle of a step stops all its processes, even those of endless tasks."""
         work = Work(tmp_path)
         before = self.processes()
         with make_executor(work.folder) as executor:
@@ -267,7 +268,7 @@ class ExecutorContract:
     def test_one_that_was_never_asked_for_anything_leaves_nothing(
         self, make_executor: MakeExecutor, tmp_path: Path
     ) -> None:
-        """Nor does asking it to grow start anything."""
+        """An unused executor leaves no processes or files, even after ``grow()``."""
         work = Work(tmp_path)
         before = resources.children(os.getpid())
         with make_executor(work.folder) as executor:

@@ -1,4 +1,4 @@
-"""Steps for executors to run, and what must come of them: for :mod:`mrcore.testing.executor_contract`."""
+"""Sample steps and their expected results, for :mod:`mrcore.testing.executor_contract`."""
 
 from __future__ import annotations
 
@@ -44,26 +44,26 @@ LOOKS = 10
 
 
 class Notes(Watcher):
-    """Keeps what it is told."""
+    """A watcher that records all job events."""
 
     def __init__(self) -> None:
         self.events: list[JobEvent] = []
 
     def say(self, event: JobEvent) -> None:
-        """See :class:`Watcher`."""
+        """Records an event."""
         self.events.append(event)
 
     def of(self, kind: type[E]) -> list[E]:
-        """The events of a kind, in their order."""
+        """Returns the recorded events of a type, in order."""
         return [event for event in self.events if isinstance(event, kind)]
 
 
 class Work:
-    """A directory for outputs, and beside it a text that tasks read.
+    """A word-count workload: an input text, an output directory, and tasks that process the text.
 
     Args:
-        place: a directory; made if it is not there.
-        text: the file with the text, if it is to be another one than the directory's own; made if it is not there.
+        place: the directory for the workload's files; created if missing.
+        text: the path to write the input text to; by default a file in ``place``.
     """
 
     def __init__(self, place: Path, text: Path | None = None) -> None:
@@ -77,13 +77,13 @@ class Work:
         write(self.path, self.text)
 
     def files(self) -> list[bytes]:
-        """What is in the directory for outputs."""
+        """Returns the paths of the files in the output directory."""
         return [os.path.join(self.folder, name) for name in os.listdir(self.folder)]
 
     def is_quiet(self) -> bool:
-        """Whether no process of this machine has anything open in the directory for outputs.
+        """Returns whether no process on this machine has a file open in the output directory.
 
-        A process that is just being started has all files of its parent for a moment, so this looks more than once.
+        A process that is starting briefly holds all of its parent's files, so this polls several times.
         """
         for _ in range(LOOKS):
             if not any(target.startswith(self.folder) for target in _open_anywhere()):
@@ -92,34 +92,34 @@ class Work:
         return False
 
     def answer(self) -> list[bytes]:
-        """The lines of all parts, sorted."""
+        """Returns the expected lines of all part files, sorted."""
         return sorted(b"%s\t%d" % pair for pair in Counter(self.text.split()).items())
 
     def map_specs(self, count: int) -> list[TaskSpec]:
-        """Tasks that count the text's words together."""
+        """Returns ``count`` map tasks, each of which counts the words of one split of the text."""
         size = len(self.text)
-        cuts = [size * index // max(1, count) for index in range(count + 1)]
-        spans = [Span(self.path, start, stop, size) for start, stop in itertools.pairwise(cuts)]
+        offsets = [size * index // max(1, count) for index in range(count + 1)]
+        spans = [Span(self.path, start, stop, size) for start, stop in itertools.pairwise(offsets)]
         return [counting(task, span) for task, span in enumerate(spans)]
 
     def reduce_specs(self, runs: tuple[bytes, ...] = ()) -> list[TaskSpec]:
-        """Tasks that write lines."""
+        """Returns one reduce task per partition, which sums the counts and writes a part file."""
         source = RunSource(names=runs)
         return [TaskSpec(task, source, (CountKeys(),), PartWrite(), MEMORY, sync=False) for task in range(PARTITIONS)]
 
     def count_step(self, tasks: int) -> Step:
-        """The whole word count."""
+        """Returns the complete word-count step, with ``tasks`` map tasks."""
         merge = Merge("reduce", PARTITIONS, lambda results: self.reduce_specs())
         return Step("map", self.map_specs(tasks), merge, reads_input=True)
 
     def endless_spec(self, task: int) -> TaskSpec:
-        """A task that waits for a pipe that nobody writes to."""
+        """Returns a task that blocks forever on a named pipe without a writer."""
         fifo = os.path.join(self._place, b"fifo-%d" % task)
         os.mkfifo(fifo)
         return counting(task, Span(fifo, 0, 0, -1), KeyExtraction("ascii"))
 
     def python_specs(self, count: int, mapper: Callable[..., Any]) -> list[TaskSpec]:
-        """Tasks that call a function for the lines of the text."""
+        """Returns ``count`` tasks, each of which calls ``mapper`` for every line of the text."""
         plan = TaskPlan((PythonFunction("map_record", UserObject(mapper)),))
         code = write_plan(os.path.join(self._place, b"code"), plan)
         size = len(self.text)
@@ -128,12 +128,12 @@ class Work:
 
 
 def counting(task: int, span: Span, keys: KeyExtraction = WORDS) -> TaskSpec:
-    """A task that counts the words of a piece of text."""
+    """Returns a map task that counts the words in a span of a file."""
     return TaskSpec(task, TextSource((span,), keys), (CountKeys(),), ShuffleWrite(PARTITIONS), MEMORY, sync=False)
 
 
 def _open_anywhere() -> Iterator[bytes]:
-    """What the descriptors of all processes lead to, as far as they may be looked at."""
+    """Yields the target of every open file descriptor of every process that may be inspected."""
     for pid in os.listdir(b"/proc"):
         with contextlib.suppress(OSError):
             for fd in os.listdir(b"/proc/%s/fd" % pid):
@@ -142,16 +142,18 @@ def _open_anywhere() -> Iterator[bytes]:
 
 
 def talkative(record: Any, ctx: Any) -> Iterator[tuple[int, int]]:
+    """Logs a message with the task number and emits one pair, as a sample mapper."""
     ctx.log(f"task {ctx.task} was here")
     yield 1, 1
 
 
 def failing(record: Any, ctx: Any) -> Any:
+    """Raises ValueError, as a sample of a failing mapper."""
     raise ValueError("no such luck")
 
 
 def read(path: bytes) -> bytes:
-    """The bytes of a file."""
+    """Returns the contents of a file."""
     with open(path, "rb") as file:
         return file.read()
 
@@ -163,13 +165,13 @@ def write(path: bytes, data: bytes) -> None:
 
 
 def lines_of(paths: Sequence[bytes]) -> list[bytes]:
-    """The lines of some files, sorted."""
+    """Returns the lines of all the files, sorted."""
     return sorted(b"".join(map(read, paths)).splitlines())
 
 
 @contextlib.contextmanager
 def fails(kind: type[BaseException]) -> Iterator[list[BaseException]]:
-    """Runs the body, which must raise this; a list that holds the error then."""
+    """Asserts that the body raises exactly this exception type, and yields a list that receives the exception."""
     raised: list[BaseException] = []
     try:
         yield raised

@@ -1,22 +1,22 @@
-"""Whether what clients saw can be explained by one copy of the data that does one operation at a time.
+"""Checks that a history of client operations is linearizable.
 
-A history has the operations of all clients, each with the time when it was called and when it returned. It is
-*linearizable* if each operation can be given one instant between the two, so that all results are those of a single
-object that does them in this order (Herlihy and Wing 1990). So a client that reads an old value is found, or one whose
-write is lost or takes effect twice, without a look into the system.
+A history lists the operations of all clients, each with its call time and return time. It is *linearizable* if each
+operation can be assigned an instant between the two, such that a single object that runs the operations in that order
+gives the observed results (Herlihy and Wing 1990). This detects stale reads, and lost or duplicated writes, without
+inspecting the system.
 
-The search is that of Wing and Gong (1993): among the operations that could be next, try one, go on, and come back if
-that leads nowhere. What makes it fast:
+The search is the backtracking algorithm of Wing and Gong (1993): pick an operation that could be next, continue, and
+undo the choice at a dead end. Four optimizations make it fast:
 
-- Each key is an object of its own, so its operations are looked at alone (Lowe 2017).
-- No state is tried twice with the same operations done (the same).
-- A read that could be next and has the right result is taken at once. It changes nothing, so if there is an order in
-  which it comes later, there is one in which it comes now.
-- An operation that nobody got an answer to may have taken effect at any time since it was called, or never. It is tried
-  last, and only before one that would end otherwise without it.
+- Each key is a separate object, so its operations are checked independently (Lowe 2017).
+- No state is visited twice with the same set of linearized operations (also Lowe 2017).
+- A read that could be next and has the right result is linearized immediately. It changes nothing, so if a valid order
+  has it later, another valid order has it now.
+- An unanswered operation may have taken effect at any time since its call, or never. It is tried last, and only before
+  an operation whose outcome it changes.
 
-A key with 10,000 operations of ten clients, who are always at work, takes about a second. Let clients write different
-values: then fewer orders are possible, and more mistakes are found.
+A key with 10,000 operations from ten constantly busy clients takes about a second. Have clients write distinct values:
+that allows fewer orders, and so finds more bugs.
 """
 
 from __future__ import annotations
@@ -27,48 +27,54 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 
-SHOWN_MAX = 12  # operations in an error
+SHOWN_MAX = 12  # the number of earlier operations listed in an error message
 
 
 class Operation(NamedTuple):
-    """What a client did. Times are of one clock for all clients; two that are equal are at the same time."""
+    """One operation of a client. All clients use the same clock, and equal times count as concurrent."""
 
     client: str
     key: Hashable
-    action: Hashable  # what the object is asked for
+    action: Hashable  # the request, such as ("put", 1)
     called: int
-    result: Any = None  # of no meaning if it has not returned
-    returned: int | None = None  # None: nobody knows whether it took effect, or will
+    result: Any = None  # ignored if the operation has not returned
+    returned: int | None = None  # None if unanswered: it may take effect at any time, or never
 
 
 class Model(NamedTuple):
-    """What one key would do if there were only one copy, and one operation at a time."""
+    """The sequential specification of one key: how a single copy behaves with one operation at a time."""
 
-    initial: Hashable  # its state before the first operation
-    apply: Callable[[Any, Any], tuple[Any, Hashable]]  # of a state and an action: the result and the next state
-    is_read: Callable[[Any, Any], bool]  # of an action and its result: it changes no state in which it has this result
+    initial: Hashable  # the state before the first operation
+    apply: Callable[[Any, Any], tuple[Any, Hashable]]  # (state, action) -> (result, next state)
+    # (action, result) -> whether an operation with this result never changes the state.
+    is_read: Callable[[Any, Any], bool]
 
 
 class NotLinearizableError(AssertionError):
-    """A history that no single object explains.
+    """A history is not linearizable.
 
     Attributes:
-        operation: the first one, in the order of returns, that makes it so.
+        operation: the first operation, by return time, that cannot be linearized.
     """
 
     def __init__(self, operation: Operation, operations: Sequence[Operation]) -> None:
-        before = [one for one in operations if one is not operation and one.called <= (operation.returned or 0)]
-        shown = sorted(before, key=lambda one: one.called)[-SHOWN_MAX:]
-        super().__init__("\n  ".join([f"no order explains {_line(operation)}; called before:", *map(_line, shown)]))
+        earlier = [
+            candidate
+            for candidate in operations
+            if candidate is not operation and candidate.called <= (operation.returned or 0)
+        ]
+        recent = sorted(earlier, key=lambda candidate: candidate.called)[-SHOWN_MAX:]
+        super().__init__("\n  ".join([f"no order explains {_line(operation)}; called before:", *map(_line, recent)]))
         self.operation = operation
 
 
-def _line(one: Operation) -> str:
-    result = "no answer" if one.returned is None else f"{one.result!r} at {one.returned:,}"
-    return f"{one.client}: {one.action!r} on {one.key!r} at {one.called:,}: {result}"
+def _line(operation: Operation) -> str:
+    result = "no answer" if operation.returned is None else f"{operation.result!r} at {operation.returned:,}"
+    return f"{operation.client}: {operation.action!r} on {operation.key!r} at {operation.called:,}: {result}"
 
 
 def _apply_to_register(value: Hashable, action: tuple[Any, ...]) -> tuple[Any, Hashable]:
+    """Returns the result and the next value of a register after a get, put or compare-and-swap."""
     match action:
         case ("get",):
             return value, value
@@ -80,79 +86,90 @@ def _apply_to_register(value: Hashable, action: tuple[Any, ...]) -> tuple[Any, H
 
 
 REGISTER = Model(None, _apply_to_register, lambda action, result: action[0] == "get" or result is False)
-"""One value, first None. ``("get",)`` returns it, ``("put", new)`` returns None, and ``("cas", expected, new)`` returns
-whether it was as expected, and is now the new one."""
+"""The model of a register that starts as None.
+
+``("get",)`` returns the value. ``("put", new)`` sets it and returns None. ``("cas", expected, new)`` sets it if it
+equals ``expected``, and returns whether it did.
+"""
 
 
 def check_history(history: Iterable[Operation], model: Model = REGISTER) -> None:
     """Checks that a history, with its operations in any order, is linearizable.
 
     Raises:
-        NotLinearizableError: it is not.
+        NotLinearizableError: no sequential order explains the results.
     """
-    keys: dict[Hashable, list[Operation]] = {}
-    for one in history:
-        keys.setdefault(one.key, []).append(one)
-    for operations in keys.values():
-        found = _find_unexplained(operations, model)
-        if found is not None:
-            raise NotLinearizableError(found, operations)
+    by_key: dict[Hashable, list[Operation]] = {}
+    for operation in history:
+        by_key.setdefault(operation.key, []).append(operation)
+    for operations in by_key.values():
+        violation = _find_unexplained(operations, model)
+        if violation is not None:
+            raise NotLinearizableError(violation, operations)
 
 
 class _Config(NamedTuple):
-    """A place in the search. Operations are bits."""
+    """A node of the search: the model's state, and bit masks of the operations linearized so far."""
 
     state: Hashable
-    done: int = 0  # of those that returned
-    used: int = 0  # of those without an answer
-    unless: tuple[Hashable] | None = None  # the state before the last one, if that had no answer
+    done: int = 0  # the linearized operations that returned
+    used: int = 0  # the linearized operations that were never answered
+    unless: tuple[Hashable] | None = None  # the state before the last operation, if that operation was unanswered
 
 
 class _Known(NamedTuple):
+    """An operation that has returned, with its call and return times."""
+
     operation: Operation
     called: int
     returned: int
 
 
 def _find_unexplained(operations: Sequence[Operation], model: Model) -> Operation | None:
-    """Looks for an order of the operations on one key; None: there is one."""
+    """Searches depth-first for a linearization of one key. Returns the operation that prevents it, or None."""
     search = _Search(operations, model)
     steps = search.steps(_Config(model.initial))
-    way: list[tuple[Iterator[tuple[int, _Config]], int]] = []
+    stack: list[tuple[Iterator[tuple[int, _Config]], int]] = []
     seen: dict[tuple[int, Hashable], list[int]] = {}
     while search.is_left():
-        for number, following in steps:
-            others = seen.setdefault((following.done, following.state), [])
-            if any(used & following.used == used for used in others):
-                continue  # it was here with no more of them used
-            others.append(following.used)
-            way.append((steps, number))
+        for number, next_config in steps:
+            seen_masks = seen.setdefault((next_config.done, next_config.state), [])
+            if any(used & next_config.used == used for used in seen_masks):
+                continue  # already visited with a subset of these unanswered operations
+            seen_masks.append(next_config.used)
+            stack.append((steps, number))
             search.take(number)
-            steps = search.steps(following)
+            steps = search.steps(next_config)
             break
         else:
-            if not way:
+            if not stack:
                 return search.latest
-            steps, number = way.pop()
+            steps, number = stack.pop()
             search.put_back(number)
     return None
 
 
 class _Search:
-    """The operations of one key that have no place yet: those that returned are a ring in the order of their calls.
+    """The operations on one key that are not linearized yet.
+
+    The completed operations form a circular doubly linked list in call order.
 
     Attributes:
-        count: how many returned; also the number of the ring's head.
-        latest: all that returned before this one have had a place in some order. If there is no order for all, there
-            is none that has this one, too.
+        count: the number of completed operations, which is also the index of the list's head.
+        latest: the operation at which the search got furthest: some order includes all operations that returned before
+            it. If the search fails, no order also includes this one.
     """
 
     def __init__(self, operations: Sequence[Operation], model: Model) -> None:
-        ordered = sorted(operations, key=lambda one: one.called)
+        ordered = sorted(operations, key=lambda operation: operation.called)
         self._apply = model.apply
-        self._known = [_Known(one, one.called, one.returned) for one in ordered if one.returned is not None]
-        self._reads = [model.is_read(one.action, one.result) for one, _, _ in self._known]
-        self._unknown = [one for one in ordered if one.returned is None]
+        self._known = [
+            _Known(operation, operation.called, operation.returned)
+            for operation in ordered
+            if operation.returned is not None
+        ]
+        self._reads = [model.is_read(operation.action, operation.result) for operation, _, _ in self._known]
+        self._unknown = [operation for operation in ordered if operation.returned is None]
         self.count = len(self._known)
         self.latest = ordered[0]
         self._latest = -1
@@ -160,16 +177,16 @@ class _Search:
         self._previous = [self.count, *range(self.count)]
 
     def is_left(self) -> bool:
-        """Whether any operation that returned has no place."""
+        """Returns whether any completed operation is not linearized yet."""
         return self._next[self.count] != self.count
 
     def take(self, number: int) -> None:
-        """Gives an operation its place, behind all that have one."""
+        """Linearizes an operation next, by unlinking it from the list of remaining operations."""
         if number < self.count:
-            before = self._previous[number]
-            behind = self._next[number]
-            self._next[before] = behind
-            self._previous[behind] = before
+            previous = self._previous[number]
+            following = self._next[number]
+            self._next[previous] = following
+            self._previous[following] = previous
 
     def put_back(self, number: int) -> None:
         """Undoes the last :meth:`take`."""
@@ -178,38 +195,42 @@ class _Search:
             self._previous[self._next[number]] = number
 
     def steps(self, config: _Config) -> Iterator[tuple[int, _Config]]:
-        """Yields which operations could be next, and what follows."""
-        state, done, used, unless = config
+        """Yields each operation that could be linearized next, as its number and the resulting search node."""
+        state, done, used, state_before = config
         apply = self._apply
-        found = []
+        candidates = []
         number = self._next[self.count]
-        first, _, end = self._known[number]
+        first_to_return, _, first_return_time = self._known[number]
         while number != self.count:
-            one, called, returned = self._known[number]
-            if called > end:  # something has returned before
+            operation, called, returned = self._known[number]
+            if called > first_return_time:  # another remaining operation returned before this call, so must come first
                 break
-            if returned < end:
-                first = one
-                end = returned
-            answer = apply(state, one.action)
-            if answer[0] == one.result and not (unless and apply(unless[0], one.action) == answer):
-                following = _Config(answer[1], done | 1 << number, used)
+            if returned < first_return_time:
+                first_to_return = operation
+                first_return_time = returned
+            outcome = apply(state, operation.action)
+            # Directly after an unanswered operation, try only the operations whose outcome it changed.
+            if outcome[0] == operation.result and not (
+                state_before and apply(state_before[0], operation.action) == outcome
+            ):
+                next_config = _Config(outcome[1], done | 1 << number, used)
                 if self._reads[number]:
-                    yield number, following
+                    yield number, next_config
                     return
-                found.append((number, following))
+                candidates.append((number, next_config))
             number = self._next[number]
-        if end > self._latest:
-            self._latest = end
-            self.latest = first
-        yield from found
-        tried = []
-        for at, one in enumerate(self._unknown):
-            if one.called > end:
+        if first_return_time > self._latest:
+            self._latest = first_return_time
+            self.latest = first_to_return
+        yield from candidates
+        # Last, try each distinct unanswered action that changes the state.
+        tried_actions = []
+        for index, operation in enumerate(self._unknown):
+            if operation.called > first_return_time:
                 return
-            if used >> at & 1 or one.action in tried:
+            if used >> index & 1 or operation.action in tried_actions:
                 continue
-            tried.append(one.action)
-            after = apply(state, one.action)[1]
-            if after != state and not (unless and apply(unless[0], one.action)[1] == after):
-                yield self.count + at, _Config(after, done, used | 1 << at, (state,))
+            tried_actions.append(operation.action)
+            next_state = apply(state, operation.action)[1]
+            if next_state != state and not (state_before and apply(state_before[0], operation.action)[1] == next_state):
+                yield self.count + index, _Config(next_state, done, used | 1 << index, (state,))

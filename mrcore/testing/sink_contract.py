@@ -1,6 +1,6 @@
-"""What every sink keeps: a suite of tests for whoever writes one (:class:`mrcore.StreamSink`).
+"""Conformance tests that every :class:`mrcore.StreamSink` must pass.
 
-It is run by pytest. Assertions say more when they fail with
+Run them with pytest. For more detailed assertion failures, call
 ``pytest.register_assert_rewrite("mrcore.testing.sink_contract")``.
 """
 
@@ -38,8 +38,9 @@ class SinkContract:
     dicts with the columns ``id`` (int) and ``text`` (string). Tests of the cursor are skipped for a sink without one.
 
     Attributes:
-        odd_texts: values that the sink has to keep as they are.
-        many_rows: the size of a large epoch. If the sink commits an epoch in parts, make it larger than two of these.
+        odd_texts: unusual values that the sink must store unchanged.
+        many_rows: the number of rows in a large epoch. If the sink commits an epoch in parts, set it to more than two
+            parts.
 
     Example:
         ``Ledger`` is your sink, and ``database`` your fixture. pytest runs the inherited tests.
@@ -60,20 +61,20 @@ class SinkContract:
     many_rows: int = 30_000
 
     def test_the_name_is_the_same_for_each_sink_object(self, new_sink: NewSink) -> None:
-        """A stream resumes only with the same name."""
+        """The sink's name is stable, because a stream resumes only with a sink of the same name."""
         check_sink(new_sink())
         first = new_sink()
         second = new_sink()
         assert first.name == second.name
 
     def test_a_new_stream_has_no_cursor(self, new_sink: NewSink) -> None:
-        """Opening alone stores none."""
+        """Opening a sink does not store a cursor."""
         stream_id = _new_id()
         assert _cursor_of(new_sink, stream_id) is None
         assert _cursor_of(new_sink, stream_id) is None
 
     def test_commits_store_rows_and_cursor(self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path) -> None:
-        """Both are there when ``commit()`` returns. Epoch numbers have gaps, and may need 64 bits."""
+        """Rows and cursor are stored when ``commit()`` returns. Epoch numbers may have gaps and need 64 bits."""
         stream_id = _new_id()
         expected: list[Row] = []
         previous = 0
@@ -89,20 +90,20 @@ class SinkContract:
             previous = epoch
 
     def test_values_stay_as_they_are(self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path) -> None:
-        """Null differs from the empty string."""
+        """Unusual strings are stored unchanged, and null stays distinct from the empty string."""
         rows = [{"id": number, "text": text} for number, text in enumerate(self.odd_texts)]
         with _opened(new_sink(), _new_id()) as (sink, _):
             sink.commit(1, 0, _staged(tmp_path, rows))
         assert _by_id(read_rows()) == rows
 
     def test_each_stream_has_its_own_cursor(self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path) -> None:
-        """Two streams write to the same destination."""
+        """Two streams that write to the same destination keep separate cursors."""
         _skip_without_cursor(new_sink)
         cursors = {}
         for epoch, stream_id in ((5, _new_id()), (3, _new_id())):
             staged = _staged(tmp_path, _rows(epoch, 1))
-            with _opened(new_sink(), stream_id) as (sink, found):
-                assert found is None
+            with _opened(new_sink(), stream_id) as (sink, cursor):
+                assert cursor is None
                 sink.commit(epoch, 0, staged)
             cursors[stream_id] = SinkCursor(epoch, staged.checksum)
         assert {stream_id: _cursor_of(new_sink, stream_id) for stream_id in cursors} == cursors
@@ -111,14 +112,14 @@ class SinkContract:
     def test_rows_and_cursor_agree_after_a_failed_commit(
         self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path
     ) -> None:
-        """The commit fails when it has read all rows. The same object is opened again, and completes the epoch."""
+        """After a commit fails at the end of its rows, the same sink object can reopen and complete the epoch."""
         _skip_without_cursor(new_sink)
         stream_id = _new_id()
         rows = _rows(0, self.many_rows)
         staged = _staged(tmp_path, rows)
         with _opened(new_sink(), stream_id) as (sink, _), contextlib.suppress(_ReadFailure):
             sink.commit(1, 0, _FailingRows(staged))
-            raise AssertionError("commit() has hidden an error, or has not read the rows to their end")
+            raise AssertionError("commit() suppressed an error from reading the rows, or did not read all rows")
         try:
             cursor = sink.open(stream_id) or SinkCursor(0, "", 0)
             is_complete = cursor.epoch > 0 and cursor.rows is None
@@ -132,10 +133,10 @@ class SinkContract:
         assert _cursor_of(new_sink, stream_id) == SinkCursor(1, staged.checksum)
 
     def test_a_former_holder_writes_nothing_twice(self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path) -> None:
-        """It was suspended, and wakes after its successor has committed the same epoch."""
+        """A suspended process cannot commit an epoch that its successor has committed in the meantime."""
         _skip_without_cursor(new_sink)
         stream_id = _new_id()
-        for epoch in (1, 2):  # a first cursor is often stored in another way than a later one
+        for epoch in (1, 2):  # the first cursor is often stored differently from later ones
             staged = _staged(tmp_path, _rows(epoch, 1))
             with _opened(new_sink(), stream_id) as (former, _), _opened(new_sink(), stream_id) as (successor, _):
                 successor.commit(epoch, epoch - 1, staged)
@@ -145,7 +146,7 @@ class SinkContract:
             assert _by_id(read_rows()) == _rows(1, epoch)
 
     def test_an_expiring_cursor_can_be_stored_alone(self, new_sink: NewSink, read_rows: ReadRows) -> None:
-        """That includes the cursor of a stream that has no epoch yet."""
+        """``store_cursor()`` stores a cursor without rows, even for a stream that has no epoch yet."""
         if new_sink().cursor_kind != "expiring":
             raise unittest.SkipTest("the cursor does not expire")
         stream_id = _new_id()
@@ -156,7 +157,7 @@ class SinkContract:
         assert _by_id(read_rows()) == []
 
     def test_a_stream_writes_each_row_once(self, new_sink: NewSink, read_rows: ReadRows, tmp_path: Path) -> None:
-        """It is restarted, and the response to each commit is lost."""
+        """Each row is written exactly once, although the stream restarts and every commit response is lost."""
         _skip_without_cursor(new_sink)
         folder = tmp_path / "in"
         folder.mkdir()
@@ -179,7 +180,7 @@ class _ReadFailure(Exception):
 
 
 class _FailingRows(EpochRows):
-    """Raises behind the last row."""
+    """Staged rows that raise an error after the last row has been read."""
 
     def __init__(self, rows: EpochRows) -> None:
         super().__init__(rows._files, "csv", COLUMNS, rows.checksum)
@@ -194,11 +195,14 @@ class _FailingRows(EpochRows):
 
 
 def _losing_responses(sink: StreamSink) -> StreamSink:
+    """Patches a sink so that each commit succeeds but then raises Unavailable, and returns the sink."""
     commit = sink.commit
     committed: list[int] = []
 
     def commit_and_fail(epoch: int, previous: int, rows: EpochRows) -> None:
-        assert epoch not in committed, "open() has not returned the cursor that commit() was to store"
+        assert epoch not in committed, (
+            "an epoch was committed twice: open() must return the cursor that the last commit() stored"
+        )
         commit(epoch, previous, rows)
         committed.append(epoch)
         raise Unavailable("the response was lost")
@@ -209,6 +213,7 @@ def _losing_responses(sink: StreamSink) -> StreamSink:
 
 @contextlib.contextmanager
 def _opened(sink: StreamSink, stream_id: str) -> Iterator[tuple[StreamSink, SinkCursor | None]]:
+    """Sets up and opens a sink, yields it with its stored cursor, and closes it afterwards."""
     sink.setup(SinkContext(COLUMNS))
     try:
         yield sink, sink.open(stream_id)
@@ -217,6 +222,7 @@ def _opened(sink: StreamSink, stream_id: str) -> Iterator[tuple[StreamSink, Sink
 
 
 def _cursor_of(new_sink: NewSink, stream_id: str) -> SinkCursor | None:
+    """Returns the cursor that a newly opened sink reports for a stream."""
     with _opened(new_sink(), stream_id) as (_, cursor):
         return cursor
 
@@ -243,6 +249,7 @@ def _csv_of(rows: Sequence[Row]) -> bytes:
 
 
 def _staged(folder: Path, rows: Sequence[Row]) -> EpochRows:
+    """Writes rows to a CSV file in ``folder``, and returns them as a staged epoch with a random checksum."""
     checksum = secrets.token_hex(8)
     path = folder / f"{checksum}.csv"
     path.write_bytes(_csv_of(rows))

@@ -1,6 +1,6 @@
-"""What every source keeps: a suite of tests for whoever writes one (:class:`mrcore.StreamSource`).
+"""Conformance tests that every :class:`mrcore.StreamSource` must pass.
 
-It is run by pytest. Assertions say more when they fail with
+Run them with pytest. For more detailed assertion failures, call
 ``pytest.register_assert_rewrite("mrcore.testing.source_contract")``.
 """
 
@@ -41,9 +41,9 @@ class SourceContract:
     returns when a reader could get them.
 
     Attributes:
-        odd_values: messages that the source has to keep as they are.
-        many: the number of messages in a long partition; more than one read returns.
-        patience_s: how long a reader may stay pending.
+        odd_values: unusual messages that the source must deliver unchanged.
+        many: the number of messages in a long partition; it must be more than a single read returns.
+        patience_s: how long a reader may stay pending before the test fails.
 
     Example:
         ``Journal`` is your source, and ``server`` your fixture. pytest runs the inherited tests.
@@ -79,86 +79,91 @@ class SourceContract:
         """Reads as a stream does, until the partition is at its end. Returns the messages and the next offset.
 
         Args:
-            end: the partition is known to reach this offset.
+            end: an offset that the partition is known to reach.
         """
-        found: Read = []
-        give_up_s = time.monotonic() + self.patience_s
+        messages: Read = []
+        deadline_s = time.monotonic() + self.patience_s
         began_s = time.monotonic()
         while True:
-            assert time.monotonic() < give_up_s, f"partition {name} stays pending at offset {offset}"
+            assert time.monotonic() < deadline_s, f"timed out: partition {name} stays pending at offset {offset}"
             try:
-                answer = reader.read(name)
+                result = reader.read(name)
             except Unavailable:
-                answer = ReadStatus.PENDING
-            assert answer is not ReadStatus.OUT_OF_RANGE, f"offset {offset} of partition {name} is in its range"
-            if answer is ReadStatus.AT_END and time.monotonic() - reader.confirmation_age(name) >= began_s:
-                assert offset >= end, f"AT_END at offset {offset} of {end}: return PENDING, or messages up to the end"
-                return found, offset
-            if isinstance(answer, ReadStatus):
+                result = ReadStatus.PENDING
+            assert result is not ReadStatus.OUT_OF_RANGE, (
+                f"read() returned OUT_OF_RANGE, but offset {offset} of partition {name} is valid"
+            )
+            if result is ReadStatus.AT_END and time.monotonic() - reader.confirmation_age(name) >= began_s:
+                assert offset >= end, (
+                    f"read() returned AT_END at offset {offset} of {end}: return PENDING, or messages up to the end"
+                )
+                return messages, offset
+            if isinstance(result, ReadStatus):
                 time.sleep(0.002)
                 continue
-            offset = checked_messages(reader, answer, offset).next_offset
-            found += zip(answer.offsets, answer.values, strict=True)
+            offset = checked_messages(reader, result, offset).next_offset
+            messages += zip(result.offsets, result.values, strict=True)
 
     def _read_all(self, source: StreamSource, number: int) -> Read:
+        """Returns (offset, value) for every message of partition ``number``, using a new reader."""
         partition = self._partitions(source)[number]
         with self._reader(source) as reader:
             reader.assign(partition.name, partition.first)
             return self._read(reader, partition.name, partition.first, partition.end)[0]
 
     def test_an_empty_partition_is_at_its_end(self, source: StreamSource) -> None:
-        """Else it never becomes idle."""
+        """A reader reports the end of an empty partition, which otherwise would never become idle."""
         assert [partition.end - partition.first for partition in self._partitions(source)] == [0, 0]
         assert self._read_all(source, 0) == []
 
     def test_partitions_keep_their_names_and_ids_as_they_grow(self, source: StreamSource, append: Append) -> None:
-        """Only the end of the one that got messages moves."""
+        """Appending messages changes only the end offset of their partition."""
         before = self._partitions(source)
         append(1, [b"a", b"b"])
         after = self._partitions(source)
-        assert [(one.name, one.log_id, one.first) for one in after] == [
-            (one.name, one.log_id, one.first) for one in before
+        assert [(partition.name, partition.log_id, partition.first) for partition in after] == [
+            (partition.name, partition.log_id, partition.first) for partition in before
         ]
         assert after[0].end == before[0].end
         assert after[1].end >= before[1].end + 2
 
     def test_messages_come_whole_and_in_order(self, source: StreamSource, append: Append) -> None:
-        """The end is not reported while messages wait, although the first reads may find none."""
+        """Messages arrive unchanged and in order, and the end is not reported while messages remain."""
         values = [*self.odd_values, *[b"%d" % number for number in range(self.many)]]
         append(0, values)
-        found = self._read_all(source, 0)
-        assert [value for _, value in found] == values
-        offsets = [offset for offset, _ in found]
+        messages = self._read_all(source, 0)
+        assert [value for _, value in messages] == values
+        offsets = [offset for offset, _ in messages]
         assert offsets == sorted(set(offsets))
 
     def test_a_reader_goes_on_when_a_partition_grows(self, source: StreamSource, append: Append) -> None:
-        """The end is only the end for now."""
+        """A reader that has reported the end of a partition still delivers messages appended later."""
         name, first = self._partitions(source)[0][:2]
         with self._reader(source) as reader:
             reader.assign(name, first)
             offset = self._read(reader, name, first, first)[1]
             append(0, [b"late"])
-            found = self._read(reader, name, offset, self._partitions(source)[0].end)[0]
-        assert [value for _, value in found] == [b"late"]
+            messages = self._read(reader, name, offset, self._partitions(source)[0].end)[0]
+        assert [value for _, value in messages] == [b"late"]
 
     def test_reading_begins_at_any_offset_and_gives_the_same_messages(
         self, source: StreamSource, append: Append
     ) -> None:
-        """A replay depends on this. What was prefetched before ``assign`` must not come."""
+        """A reader can seek to any offset, as replay requires, and drops what it prefetched before ``assign``."""
         append(0, [b"%d" % number for number in range(self.many)])
-        whole = self._read_all(source, 0)
+        all_messages = self._read_all(source, 0)
         partition = self._partitions(source)[0]
         with self._reader(source) as reader:
             for index in (self.many // 2, 1, self.many - 1):
-                offset = whole[index][0]
-                reader.assign(partition.name, whole[0][0])
+                offset = all_messages[index][0]
+                reader.assign(partition.name, all_messages[0][0])
                 with contextlib.suppress(Unavailable):
                     reader.read(partition.name)
                 reader.assign(partition.name, offset)
-                assert self._read(reader, partition.name, offset, partition.end)[0] == whole[index:]
+                assert self._read(reader, partition.name, offset, partition.end)[0] == all_messages[index:]
 
     def test_one_partition_is_read_while_another_waits(self, source: StreamSource, append: Append) -> None:
-        """A replay reads one after the other, however much the others have."""
+        """One partition can be read to its end regardless of the backlog of the others, as replay requires."""
         values = [[b"%d %d" % (partition, number) + bytes(500) for number in range(self.many)] for partition in (0, 1)]
         append(0, values[0])
         append(1, values[1])
@@ -166,12 +171,12 @@ class SourceContract:
         with self._reader(source) as reader:
             for partition in partitions:
                 reader.assign(partition.name, partition.first)
-            for partition, wanted in zip(partitions[::-1], values[::-1], strict=True):
-                found = self._read(reader, partition.name, partition.first, partition.end)[0]
-                assert [value for _, value in found] == wanted
+            for partition, expected in zip(partitions[::-1], values[::-1], strict=True):
+                messages = self._read(reader, partition.name, partition.first, partition.end)[0]
+                assert [value for _, value in messages] == expected
 
     def test_a_copy_is_the_same_source(self, source: StreamSource, append: Append) -> None:
-        """Workers get their copies after the partitions were listed."""
+        """The source can be pickled for workers after listing its partitions, and the copy reads the same data."""
         append(0, [b"a"])
         partitions = list(source.partitions())
         copy = load_program(dump_program(source))
@@ -179,7 +184,7 @@ class SourceContract:
         assert self._read_all(copy, 0) == self._read_all(source, 0)
 
     def test_a_stream_has_each_message_once(self, source: StreamSource, append: Append, tmp_path: Path) -> None:
-        """It is stopped, and goes on with two workers."""
+        """Each message arrives exactly once when the stream is stopped and then resumed with two workers."""
         rows: list[Any] = []
         dataset = read_source(source, schema={"n": int}, follow=True, metadata=bool(source.metadata_columns))
         sink = ForEachEpoch(lambda epoch, found: rows.extend(found))
