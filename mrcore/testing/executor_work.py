@@ -176,7 +176,7 @@ def fails(kind: type[BaseException]) -> Iterator[list[BaseException]]:
     try:
         yield raised
     except kind as error:
-        assert type(error) is kind, f"{error!r} is not just a {kind.__name__}"
+        assert type(error) is kind, f"expected exactly {kind.__name__}, got the subclass instance {error!r}"
         raised.append(error)
     else:
         raise AssertionError(f"no {kind.__name__} was raised")
