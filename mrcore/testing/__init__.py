@@ -1,4 +1,12 @@
-"""Tests for others to use: streams that a test plays, the contracts of executors and stores, and a simulated world."""
+"""Test tools that ship with mrcore: a driver for streaming programs, conformance suites, and a cluster simulator.
+
+- Testing a streaming program: ``stream_driver``, built on ``driven_plans``, ``driven_graph`` and ``driven_rows``.
+- Conformance suites for extensions: ``source_contract``, ``sink_contract``, ``store_contract``, and
+  ``executor_contract`` with its workload ``executor_work``.
+- Deterministic simulation (``mrcore simulate``): ``world`` simulates time, network and disks; ``stories`` runs a
+  cluster in that world; ``checkers`` holds the invariants that each run must satisfy.
+- ``linearizability`` checks histories of concurrent client operations.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Plays a stream to a program, step by step, as a test says: rows, times and silence.
+"""Runs a streaming program step by step in a test, which controls its rows, watermarks and idle partitions.
 
 >>> clicks = mr.testing.stream_source(columns={"ts": "timestamp", "user": str}).with_time("ts", disorder=None)
 >>> driver = mr.testing.StreamDriver(clicks.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count()))
@@ -7,8 +7,9 @@
 >>> [(row["user"], row["n"], row["pane"]) for row in driver.rows()]
 [('ann', 1, 'on_time')]
 
-The operators are those that a stream runs. But nothing runs beside the test, and no clock is read, so a test says when
-each row comes. When all partitions have finished, the last rows are those of files with the same rows.
+The operators are the same as in a real stream. But nothing runs in the background and no clock is read, so the test
+decides when each row arrives. Once all partitions have finished, the final results equal those for files with the same
+rows.
 """
 
 from __future__ import annotations
@@ -47,13 +48,13 @@ if TYPE_CHECKING:
     Source = Dataset[Any] | None
 
 _SOURCE_NUMBERS = itertools.count(1)
-_PARTITIONS_MAX = 1 << 16  # of a source; the operators number those of all sources together
+_PARTITIONS_MAX = 1 << 16  # per source; the operators number the partitions of all sources together
 
 
 def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
     """Returns a dataset for a :class:`StreamDriver`, whose rows have these columns, by name and type.
 
-    Each call returns another source, as the two sides of a join need.
+    Each call returns a distinct source, so call it once for each side of a join.
 
     Raises:
         UsageError: there are no columns, or a type is unknown.
@@ -74,12 +75,13 @@ def stream_source(columns: Mapping[str, str | type]) -> Dataset[dict[str, Any]]:
 class StreamDriver:
     """Feeds test rows to a dataset that is built on :func:`stream_source`: with windows, ``process()`` or joins.
 
-    Times are microseconds since 1970, or datetimes with a zone. Partitions are numbered from 0; one exists from the
-    first call that names it. If the dataset has several sources, each call names one with ``source=``: the dataset that
-    :func:`stream_source` has returned, or one that begins with it. Partition 0 of each then exists from the start.
+    Times are microseconds since 1970, or datetimes with a zone. Partitions are numbered from 0, and each exists from
+    the first call that names it. If the dataset has several sources, each call selects one with ``source=``: the
+    dataset that :func:`stream_source` returned, or a dataset derived from it. Partition 0 of each source then exists
+    from the start.
 
     Raises:
-        UsageError: the dataset has a transformation that streams do not have.
+        UsageError: the dataset uses a transformation that streams do not support.
 
     Example:
         >>> clicks = mr.testing.stream_source({"ts": "timestamp", "user": str}).with_time("ts", disorder=None)
@@ -113,12 +115,13 @@ class StreamDriver:
         self._between = run_of(() if self._groups is None else steps_before_windows(self._groups.input))
         self._has_sessions = self._groups is not None and isinstance(self._groups.input, InSessions)
         self._watermarks = Watermarks()
-        self._clocks: dict[int, PartitionClock] = {}  # by the numbers that the operators have for partitions
+        self._clocks: dict[int, PartitionClock] = {}  # by global partition number
         self._latest = dict.fromkeys(self._sources, TIME_MIN)
-        self._last_pushed: dict[int, str] = {}  # the last partition that has got a row at a watermark
+        self._last_pushed: dict[int, str] = {}  # by watermark: the highest partition that received a row at it
         self._taken = 0
         self._has_finished = False
-        self._short: list[tuple[dict[str, Any], dict[str, Any]]] = []  # rows that lacked columns, as they were, too
+        # Rows with missing columns: (padded with None, as pushed).
+        self._short: list[tuple[dict[str, Any], dict[str, Any]]] = []
         self._late: list[Any] = []
         for number, source in self._sources.items() if len(self._sources) > 1 else ():
             if source.clock is not None:
@@ -150,10 +153,11 @@ class StreamDriver:
         self._close()
 
     def _push(self, source: int, partition: int, row: dict[str, Any]) -> None:
+        """Feeds a row to one source, records it if it is late, and updates the partition's watermark."""
         number, clock = self._clock(source, partition)
         entry = self._graph.operators.entries[source]
         entry.times = clock.state[:3]
-        # Functions may make several rows of one, of which only some are late. So the operators get one at a time.
+        # A user function may turn one row into several, of which only some are late, so they are fed one by one.
         pending: list[tuple[dict[str, Any], tuple[int, ...]]] = []
 
         def on_row(timed: dict[str, Any]) -> None:
@@ -176,26 +180,27 @@ class StreamDriver:
             self._watermarks.advance(_name(number), clock.watermark)
 
     def _note_if_late(self, source: int, partition: int, row: dict[str, Any], times: tuple[int, ...]) -> None:
-        """Takes the row that has just met a clock, and the state that the clock had before."""
-        of_ids = self._graph.operators.entries[source].counters()  # for distinct(within=)
-        if row[TIME] is None or of_ids.get("rows_late"):
+        """Records the row just fed if it is late or has no time. ``times`` is its clock's state before the row."""
+        dedup_counters = self._graph.operators.entries[source].counters()  # for distinct(within=)
+        if row[TIME] is None or dedup_counters.get("rows_late"):
             self._late.append(visible(row))
         elif self._late_graph is None:
             if self._graph.operators.counters().get("rows_late"):
                 self._late += map(visible, self._between({**row, **dict.fromkeys(TIMES, row[TIME])}))
-        elif not of_ids.get("rows_repeated"):
+        elif not dedup_counters.get("rows_repeated"):
             self._late_graph.operators.entries[0].times = times
             self._timed_rows.append(row)
             self._late_graph.push(0, partition, len(self._timed_rows), {"row": len(self._timed_rows) - 1})
             self._late += map(visible, self._late_graph.take_results())
 
     def _timed_row(self, number: int) -> dict[str, Any]:
+        """Returns a copy of a recorded row, for replay through the graph that detects late rows."""
         return dict(self._timed_rows[number])
 
     def advance(self, partition: int = 0, *, to: int | datetime.datetime, source: Source = None) -> None:
         """Advances a partition's watermark: no more rows up to this time are expected. It never moves back."""
         floor = min(microseconds_of(to), TIME_MAX - 1)
-        for number, clock in [self._clock(one, partition) for one in self._numbers_of(source)]:
+        for number, clock in [self._clock(source_number, partition) for source_number in self._numbers_of(source)]:
             clock.raise_floor(floor)
             self._watermarks.advance(_name(number), clock.watermark)
         self._close()
@@ -214,14 +219,14 @@ class StreamDriver:
             >>> [row["len"] for row in driver.rows()]
             [1]
         """
-        clocks = [self._clock(one, partition) for one in self._numbers_of(source)]
-        rested = parse_duration(silence, "silence")
+        clocks = [self._clock(source_number, partition) for source_number in self._numbers_of(source)]
+        idle_duration = parse_duration(silence, "silence")
         if any(isinstance(code.step, ExcludingClock) for code in self._sources.values()):
-            rested = 0  # only idle= lets time follow the wall clock
+            idle_duration = 0  # only idle= lets time follow the wall clock
         for number, clock in clocks:
             clock.believe_last()
             self._watermarks.change(_name(number), "advanced", clock.watermark)
-            self._watermarks.rest(_name(number), rested)
+            self._watermarks.rest(_name(number), idle_duration)
         self._close()
 
     def finish(self) -> None:
@@ -231,15 +236,15 @@ class StreamDriver:
             self._close()
 
     def rows(self) -> list[Any]:
-        """Returns the rows emitted since the last call. Those of windows are ordered by end, key and time of emission.
+        """Returns the rows emitted since the last call. Window results are ordered by end, key and emission time.
 
-        Each row of a window has ``window_start``, ``window_end``, the columns of the key, the aggregates, and ``pane``:
-        ``on_time``, or ``late`` for the new value of a window that had a row before. A row of a session that has grown
-        also has ``replaces``, the bounds of the windows whose rows it replaces.
+        Each window result has ``window_start``, ``window_end``, the key columns, the aggregates, and ``pane``, which is
+        ``on_time``, or ``late`` for an update of a window that was emitted before. The result of a session that has
+        grown also has ``replaces``: the bounds of the windows whose results it supersedes.
 
-        With ``window(..., early=)``, windows that are open and have changed since the last call give a row, too, whose
-        ``pane`` is ``early``. So do the groups of ``changes()``. A test has no clock: each call counts as the end of
-        that interval.
+        With ``window(..., early=)``, each open window that has changed since the last call also emits a row, whose
+        ``pane`` is ``early``. So do the groups of ``changes()``. A test has no wall clock, so each call counts as the
+        end of an early-firing interval.
         """
         if (self._graph.code.early or self._graph.changes) and not self._has_finished:
             self._close(is_early=True)
@@ -251,6 +256,7 @@ class StreamDriver:
         return [result for _, row in ordered for result in self._results_of_window(row)]
 
     def _results_of_window(self, row: dict[str, Any]) -> list[dict[str, Any]]:
+        """Applies the steps after the aggregation to a window's row, and returns the results with pane columns."""
         panes: dict[str, Any] = {"pane": row.pop("pane", "on_time")}
         if replaced := row.pop("replaces", None) if self._has_sessions else None:
             panes["replaces"] = [tuple(map(datetime.datetime.fromisoformat, bounds)) for bounds in replaced]
@@ -260,40 +266,44 @@ class StreamDriver:
         """Returns the rows that came too late for their operator, or had no time, since the last call."""
         late = self._late
         self._late = []
-        return [next((given for read, given in self._short if read == row), row) for row in late]
+        return [next((original for padded, original in self._short if padded == row), row) for row in late]
 
     def _numbers_of(self, source: Source) -> list[int]:
-        """Returns the numbers of the sources that read a dataset of the test: several if it has several clocks."""
-        paths = {number: one.leaf.paths for number, one in self._sources.items()}
+        """Returns the numbers of the planned sources that read a test dataset, one per distinct ``with_time()``."""
+        paths = {number: code.leaf.paths for number, code in self._sources.items()}
         if source is None and len(set(paths.values())) == 1:
             return list(paths)
-        wanted = getattr(first_source(source.plan), "paths", None) if isinstance(source, Dataset) else None
-        if wanted not in paths.values():
+        requested_paths = getattr(first_source(source.plan), "paths", None) if isinstance(source, Dataset) else None
+        if requested_paths not in paths.values():
             raise UsageError(f"source={source!r}: pass one of the datasets of stream_source() that the program reads")
-        return [number for number, its in paths.items() if its == wanted]
+        return [number for number, source_paths in paths.items() if source_paths == requested_paths]
 
     def _clock(self, source: int, partition: int) -> tuple[int, PartitionClock]:
+        """Returns a partition's global number and its event-time clock, which is created on first use."""
         if self._has_finished:
-            raise UsageError("the stream has finished: make another StreamDriver, or call finish() after the last row")
+            raise UsageError(
+                "the stream has finished: create a new StreamDriver, or call finish() only after the last row"
+            )
         if whole_number(partition, 0, "partition") >= _PARTITIONS_MAX:
             raise UsageError(f"partition={partition!r}: write a number below {_PARTITIONS_MAX:,}")
         number = source * _PARTITIONS_MAX + partition
-        timed = self._sources[source].clock is not None
+        has_event_time = self._sources[source].clock is not None
         if number not in self._clocks:
             clock = self._sources[source].step
             disorder, future = [
                 None if bound < 0 else bound for bound in ((clock.disorder, clock.future) if clock else (-1, -1))
             ]
             self._clocks[number] = PartitionClock(
-                disorder, future, self._watermarks.find(_name(number)) if timed else TIME_MIN
+                disorder, future, self._watermarks.find(_name(number)) if has_event_time else TIME_MIN
             )
-        if timed and self._watermarks.state(_name(number)) == "idle":
+        if has_event_time and self._watermarks.state(_name(number)) == "idle":
             self._clocks[number].raise_floor(self._watermarks.combined)
         return number, self._clocks[number]
 
     def _close(self, *, is_early: bool = False) -> None:
+        """Ends an epoch at the current watermark, so that the operators emit the results that are due."""
         watermark = TIME_MAX if self._has_finished else self._watermarks.combined
-        # Rows of sessions are taken in the order of their watermarks, and then of their partitions.
+        # Session operators process rows in watermark order, and then in partition order.
         is_prompt = self._last_pushed.get(watermark, "") <= self._watermarks.slowest
         self._last_pushed = {mark: name for mark, name in self._last_pushed.items() if mark >= watermark + is_prompt}
         with _raising_as_written():
@@ -305,12 +315,13 @@ class StreamDriver:
 
 
 def _name(partition: int) -> str:
+    """Returns a partition's name, zero-padded so that names sort like numbers."""
     return f"{partition:012}"
 
 
 @contextlib.contextmanager
 def _raising_as_written() -> Iterator[None]:
-    """Lets a test see the error that its function has raised, with the place as a note."""
+    """Re-raises a user function's original exception instead of UserCodeError, with the location as a note."""
     try:
         yield
     except UserCodeError as error:

@@ -1,7 +1,7 @@
-"""The scheduler's books agree with each other: counts with states, slots with attempts, queues with tasks.
+"""Invariant: the scheduler's counts match its states, its slots match its attempts, and its queues match its tasks.
 
-The scheduler keeps what a decision needs in several places, so that a decision costs the same at any size; this law
-compares them.
+The scheduler keeps redundant counters and indexes so that a decision takes constant time at any scale. This checker
+recomputes and compares them.
 """
 
 from __future__ import annotations
@@ -28,17 +28,17 @@ if TYPE_CHECKING:
 
 
 EVENTS_BETWEEN = 16
-"""Events that are answered between two looks: a look costs more than an event."""
+"""The number of events between checks, because a check costs more than handling an event."""
 
 
 class Bookkeeping(Law):
-    """Compares the books now and then."""
+    """Periodically checks that the scheduler's redundant data structures are consistent."""
 
     def __init__(self) -> None:
         self._events = 0
 
     def on_answered(self, event: Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Compares the books after every ``EVENTS_BETWEEN`` events."""
+        """Checks the scheduler's consistency after every ``EVENTS_BETWEEN`` events."""
         self._events += 1
         coordinator = self.cluster.coordinator
         if self._events % EVENTS_BETWEEN == 0 and coordinator is not None:
@@ -47,32 +47,35 @@ class Bookkeeping(Law):
 
 
 def disagreements(scheduler: Scheduler) -> Iterator[str]:
-    """Sentences about books that disagree; between two events a sound scheduler has none."""
+    """Yields a message for each inconsistency in the scheduler's state. Between events there must be none."""
     core = scheduler._core
     if core.actions or core.has_new_pending or core.newly_free:
-        yield "something of the last event is left"
+        yield "actions or scheduling work from the last event were left unprocessed"
     for job in core.jobs.values():
         yield from _of_job(core, job)
         if job.ledger.name not in core.working and any(stage.state != stages_of.COMPLETE for stage in job.stages):
-            yield f"{job.ledger.name}: it is taken for complete"
+            yield f"{job.ledger.name}: the job is treated as complete, but has an incomplete stage"
     yield from _of_workers(core)
 
 
 def _of_job(core: Core, job: Job) -> Iterator[str]:
-    held = [a for w in core.workers.values() for a in w.attempts.values() if a.stage.job is job]
-    if job.running != len(held):
-        yield f"{job.ledger.name}: {job.running} attempts, but workers have {len(held)}"
-    if job.speculative != sum(attempt.is_speculative for attempt in held):
-        yield f"{job.ledger.name}: {job.speculative} second attempts"
+    """Yields a message for each inconsistency in a job and its stages."""
+    attempts = [
+        attempt for worker in core.workers.values() for attempt in worker.attempts.values() if attempt.stage.job is job
+    ]
+    if job.running != len(attempts):
+        yield f"{job.ledger.name}: the job counts {job.running} running attempts, but the workers have {len(attempts)}"
+    if job.speculative != sum(attempt.is_speculative for attempt in attempts):
+        yield f"{job.ledger.name}: the count of speculative attempts ({job.speculative}) does not match the workers"
     finals = [stage for stage in job.stages if not any(reader.job is job for reader in stage.readers)]
     if finals != [stage for stage in job.stages if stage.is_final]:
-        yield f"{job.ledger.name}: other stages are final"
+        yield f"{job.ledger.name}: the stages marked as final are not the stages without readers in the job"
     if job.finals != sum(stage.state != stages_of.COMPLETE for stage in finals):
-        yield f"{job.ledger.name}: {job.finals} stages to be completed"
+        yield f"{job.ledger.name}: the count of incomplete final stages ({job.finals}) does not match the stages"
     if job.unpublished != sum(holder != SHARED for stage in finals for holder in stage.ledger.holders):
-        yield f"{job.ledger.name}: {job.unpublished} outputs to be published"
+        yield f"{job.ledger.name}: the count of unpublished outputs ({job.unpublished}) does not match the ledger"
     if not (job.finals or job.unpublished or job.ledger.options.hold):
-        yield f"{job.ledger.name}: it has all its outputs, but does not end"
+        yield f"{job.ledger.name}: the job has all its outputs, but has not ended"
     yield from _of_links(core, job)
     for stage in job.stages:
         for text in _of_stage(core, stage):
@@ -80,73 +83,77 @@ def _of_job(core: Core, job: Job) -> Iterator[str]:
 
 
 def _of_links(core: Core, job: Job) -> Iterator[str]:
-    """Sentences about stages of other jobs that a job reads, and about those that read it."""
+    """Yields a message for each inconsistency in the dependencies between this job and other jobs."""
     links = 0
     for stage in job.stages:
-        read = [(source.job.ledger.name, source.index) for source in stage.sources if source.job is not job]
-        if read != [(name, index) for name, index in stage.spec.reads_steps if name in core.jobs]:
-            yield f"{job.ledger.name}/{stage.index}: it reads {read}"
-        if len(read) < len(stage.spec.reads_steps) and stage.state != stages_of.COMPLETE:
-            yield f"{job.ledger.name}/{stage.index}: what it has to read is gone"
-        others = [reader for reader in stage.readers if reader.job is not job]
-        if any(stage not in reader.sources or not reader.job.is_running for reader in others):
-            yield f"{job.ledger.name}/{stage.index}: a reader that does not read it"
-        links += len(read) + len(others)
+        external_sources = [(source.job.ledger.name, source.index) for source in stage.sources if source.job is not job]
+        if external_sources != [(name, index) for name, index in stage.spec.reads_steps if name in core.jobs]:
+            yield f"{job.ledger.name}/{stage.index}: the stage reads {external_sources}, which differs from its spec"
+        if len(external_sources) < len(stage.spec.reads_steps) and stage.state != stages_of.COMPLETE:
+            yield f"{job.ledger.name}/{stage.index}: the stage is incomplete, but a job that it reads is gone"
+        external_readers = [reader for reader in stage.readers if reader.job is not job]
+        if any(stage not in reader.sources or not reader.job.is_running for reader in external_readers):
+            yield f"{job.ledger.name}/{stage.index}: a registered reader has ended or does not read this stage"
+        links += len(external_sources) + len(external_readers)
     if links != job.links:
-        yield f"{job.ledger.name}: {job.links} links with other jobs, and there are {links}"
+        yield f"{job.ledger.name}: the job counts {job.links} links to other jobs, but there are {links}"
 
 
 def _of_stage(core: Core, stage: Stage) -> Iterator[str]:
+    """Yields a message for each mismatch between a stage's task states and its counters, queues and ledger."""
     states = Counter(stage.tasks)
     counts = {tasks_of.PENDING: stage.pending, tasks_of.COMMITTED: stage.committed, tasks_of.VANISHED: stage.vanished}
     if any(states[state] != count for state, count in counts.items()):
-        yield f"counts are {counts}, but states are {states}"
+        yield f"the task counters are {counts}, but the task states add up to {states}"
     committed = {task for task, attempt in enumerate(stage.ledger.attempts) if attempt != NO_ATTEMPT}
     if committed != {task for task, state in enumerate(stage.tasks) if state == tasks_of.COMMITTED}:
-        yield "the ledger has other outputs"
+        yield "the tasks with an output in the ledger are not the tasks in state COMMITTED"
     if set(stage.running) != {task for task, state in enumerate(stage.tasks) if state == tasks_of.RUNNING}:
-        yield "other tasks run than are running"
+        yield "the tasks with running attempts are not the tasks in state RUNNING"
     if any(not 1 <= len(attempts) <= 2 for attempts in stage.running.values()):
-        yield "a task with no or many attempts"
+        yield "a running task does not have exactly one or two attempts"
     queues = (*stage.local.values(), *stage.checks.values())
     queued = set(stage.requeued).union(range(stage.cursor, len(stage.tasks)), *queues)
     if lost := {task for task, state in enumerate(stage.tasks) if state == tasks_of.PENDING} - queued:
-        yield f"pending and in no queue: {sorted(lost)}"
+        yield f"tasks {sorted(lost)} are pending, but in no queue"
     paused = {task for _, number, index, task in core.paused if (number, index) == (stage.job.number, stage.index)}
     if lost := {task for task, state in enumerate(stage.tasks) if state == tasks_of.WAITING} - paused:
-        yield f"waiting for ever: {sorted(lost)}"
+        yield f"tasks {sorted(lost)} are waiting, but no timer will resume them"
     done = all(state in (tasks_of.COMMITTED, tasks_of.VANISHED) for state in stage.tasks)
     if (stage.state == stages_of.COMPLETE) != (done and stage.state != stages_of.CLOSED):
-        yield f"{stages_of.TABLE.states[stage.state]}, but its tasks are {states}"
+        yield f"the stage is {stages_of.TABLE.states[stage.state]}, but its task states are {states}"
     for task, holder in enumerate(stage.ledger.holders):
         worker = core.workers.get(core.ledger.holders[holder]) if holder != SHARED else None
         if worker is not None and worker.state == workers_of.LOST:
-            yield f"task {task} has an output, but its holder is lost"
-    if states[tasks_of.VANISHED] and stage.readers and stage.is_needed():  # who read a final output may have ended
-        yield "needed outputs have vanished"
+            yield f"task {task} has an output, but the worker that holds it is lost"
+    if states[tasks_of.VANISHED] and stage.readers and stage.is_needed():  # the reader of a final output may have ended
+        yield "outputs that are still needed have vanished, and are not being recomputed"
     if stage.state == stages_of.OPEN and not stage.inputs_complete():
-        yield "open, but inputs are missing"
+        yield "the stage is open, but some of its inputs are missing"
     if stage.state in (stages_of.CLOSED, stages_of.FETCHING) and stage.inputs_complete():
-        yield "not open, but its inputs are complete"
+        yield "the stage is not open, although its inputs are complete"
 
 
 def _of_workers(core: Core) -> Iterator[str]:
+    """Yields a message for each inconsistency in the workers' attempts, resources and leases."""
     for name, worker in core.workers.items():
         for attempt in worker.attempts.values():
-            runs = attempt in attempt.stage.running.get(attempt.id.task, ())
-            if attempt.worker is not worker or runs != (attempt.state == attempts_of.RUN):
-                yield f"{name}: {attempt.id} is in the wrong place"
+            is_listed_as_running = attempt in attempt.stage.running.get(attempt.id.task, ())
+            if attempt.worker is not worker or is_listed_as_running != (attempt.state == attempts_of.RUN):
+                yield f"{name}: attempt {attempt.id} belongs to another worker, or its stage disagrees about its state"
         if worker.free_slots < 0 or worker.free_memory_bytes < 0 or worker.free_cpu_milli < 0:
-            yield f"{name}: more is taken than it has"
+            yield f"{name}: more slots, memory or CPU are allocated than the worker has"
         if (name in core.free) != (worker.state == workers_of.LIVE and worker.free_slots > 0):
-            yield f"{name}: free slots, {worker.free_slots}, are not offered, or offered while it may not work"
+            yield (
+                f"{name}: the set of free workers disagrees with the worker's state and {worker.free_slots} free slots"
+            )
         if (name in core.leases) == (worker.state == workers_of.LOST):
-            yield f"{name}: a lease too many or too few"
+            yield f"{name}: the worker is lost but has a lease, or is not lost but has none"
         if (name in core.avoided) != (worker.state == workers_of.AVOIDED):
-            yield f"{name}: avoided or not"
+            yield f"{name}: the set of avoided workers disagrees with the worker's state"
         if worker.state == workers_of.AVOIDED and worker.avoided_until_ns <= core.now_ns == core.ticked_ns:
-            yield f"{name}: avoided for longer than its time"
+            yield f"{name}: the worker is still avoided, although its avoidance period has ended"
         if worker.attempts and worker.state in (workers_of.ABSENT, workers_of.LOST):
-            yield f"{name}: it is gone, and its attempts are not"
+            yield f"{name}: the worker is gone, but still has attempts"
     if [worker.expires_ns for worker in core.leases.values()] != sorted(w.expires_ns for w in core.leases.values()):
-        yield "leases are out of order"
+        yield "the leases are not ordered by expiry time"

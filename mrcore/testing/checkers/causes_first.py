@@ -1,7 +1,6 @@
-"""Stamps of a cause are smaller than those of its effects, although the clocks of the machines differ.
+"""Invariant: a cause has a smaller hybrid timestamp than its effects, although the machines' clocks differ.
 
-An attempt begins on a worker because the coordinator has started it, and the coordinator hears of its end because it
-has begun.
+The causal chain is: the coordinator assigns an attempt, a worker starts it, and the coordinator receives its result.
 """
 
 from __future__ import annotations
@@ -21,30 +20,32 @@ if TYPE_CHECKING:
 
 
 class CausesFirst(Law):
-    """Gives events stamps, as lines of logs have them."""
+    """Timestamps each attempt's events with the clocks that log lines use, and checks their order."""
 
     def __init__(self) -> None:
         self._started: dict[AttemptId, int] = {}
         self._begun: dict[AttemptId, int] = {}
 
     def on_action(self, action: Action, now_ns: int) -> None:
-        """Notes when an attempt is started."""
+        """Records the timestamp at which the coordinator assigns an attempt."""
         if isinstance(action, StartAttempt):
             self._started[action.attempt] = self._stamp(COORDINATOR)
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
-        """Checks that this was after the coordinator had started it."""
+        """Checks that an attempt starts on its worker at a later timestamp than its assignment."""
         stamp = self._stamp(process.host.name)
         self._begun[run.attempt] = stamp
         if stamp <= self._started[run.attempt]:
-            self.broken(f"{run.attempt} begins on {process.name} before the coordinator starts it")
+            self.broken(
+                f"by its timestamps, {run.attempt} started on {process.name} before the coordinator assigned it"
+            )
 
     def on_message(self, worker: str, message: FromWorker, now_ns: int) -> None:
-        """Checks that an attempt had begun before the coordinator hears of its end."""
+        """Checks that an attempt's result arrives at a later timestamp than its start."""
         if not isinstance(message, AttemptFinished | AttemptFailed):
             return
         if self._stamp(COORDINATOR) <= self._begun.get(message.attempt, 0):
-            self.broken(f"the end of {message.attempt} is reported before it starts on {worker}")
+            self.broken(f"by its timestamps, the result of {message.attempt} arrived before it started on {worker}")
 
     def _stamp(self, machine: str) -> int:
         return self.cluster.context.clock_of(machine).stamp()

@@ -1,8 +1,8 @@
-"""The scheduler charges a task only for failures that its code or its data may have caused.
+"""Invariant: a failure counts against a task's retry limit only if the task's code or data may have caused it.
 
-A reported failure, a process that died and a time-out are charged once each. A lost lease, a broken connection, damaged
-inputs and an attempt that was told to stop are not charged. A job fails only when a task has used up its attempts,
-failed twice on one record, cannot read the job's input or finds a full disk, or when a job that it reads has ended.
+A reported failure, a dead process and a timeout are each counted ("charged") once. A lost lease, a broken connection,
+corrupt inputs and a cancelled attempt are not. A job fails only when a task has used up its attempts, failed twice on
+one record, cannot read the job's input or finds a full disk, or when a job that it reads has ended.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _FREE = (FailureClass.CORRUPT_INPUT, FailureClass.CANCELLED, FailureClass.BAD_IN
 
 
 class ChargedRightly(Promise):
-    """Compares charges with the events that led to them."""
+    """Checks each failure that is charged to a task's retry limit against the event that caused it."""
 
     def __init__(self) -> None:
         self._charges: Counter[tuple[str, int, int]] = Counter()
@@ -36,25 +36,29 @@ class ChargedRightly(Promise):
         self._attempts_max: dict[str, int] = {}
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks that the event is a reason for each charge."""
+        """Checks that the event justifies each failure that the scheduler charged to a task."""
         if isinstance(event, of.AttemptFailed) and event.failure in (FailureClass.BAD_INPUT, FailureClass.DISK_FULL):
             self._bad_input.add(event.attempt.job)
-        charges = [a.record for a in actions if isinstance(a, AppendJournal) and isinstance(a.record, AttemptCharged)]
+        charges = [
+            action.record
+            for action in actions
+            if isinstance(action, AppendJournal) and isinstance(action.record, AttemptCharged)
+        ]
         if not charges:
             return
         if isinstance(event, of.AttemptFailed):
             charged = [(charge.job, charge.stage, charge.task, charge.attempt) for charge in charges]
             if event.failure in _FREE or charged != [event.attempt]:
-                self.broken(f"{event} is charged to {charges}")
+                self.broken(f"the failure {event} does not justify the charges {charges}")
         elif isinstance(event, of.WorkerEnded):
             if event.cause is not of.EndCause.PROCESS_ENDED:
-                self.broken(f"{event} is charged to {charges}")
+                self.broken(f"the worker's process did not die, but {event} caused the charges {charges}")
         elif isinstance(event, of.TimePassed):
             jobs = self.model.jobs
-            if late := [charge for charge in charges if not jobs[charge.job].options.timeout_ns]:
-                self.broken(f"charged without a time limit: {late}")
+            if unjustified := [charge for charge in charges if not jobs[charge.job].options.timeout_ns]:
+                self.broken(f"attempts were charged for a timeout, but their job has no time limit: {unjustified}")
         else:
-            self.broken(f"{event} is charged to {charges}")
+            self.broken(f"{event} is not a failure, but caused the charges {charges}")
 
     def on_record_durable(self, record: Record) -> None:
         """Counts charges, and checks the reason for which a job failed."""
@@ -63,18 +67,18 @@ class ChargedRightly(Promise):
         elif isinstance(record, AttemptCharged):
             task = (record.job, record.stage, record.task)
             if (*task, record.attempt) in self._attempts:
-                self.broken(f"{record} is charged twice")
+                self.broken(f"the same failed attempt was charged to its task twice: {record}")
             self._attempts.add((*task, record.attempt))
             self._charges[task] += 1
             self._records[(*task, record.record)] += bool(record.record)
         elif isinstance(record, RecordSkipped):
             self._charges[record.job, record.stage, record.task] = 0
             if self._records.pop((record.job, record.stage, record.task, record.record), 0) < 2:
-                self.broken(f"skipped, and it did not fail twice: {record}")
+                self.broken(f"a record was skipped, although the task had not failed on it twice: {record}")
         elif isinstance(record, JobEnded) and record.outcome == "failed":
             limit = self._attempts_max[record.job]
-            used_up = any(task[0] == record.job and count >= limit for task, count in self._charges.items())
-            twice = any(key[0] == record.job and count > 1 for key, count in self._records.items())
-            bereft = self.model.jobs[record.job].misses_job()
-            if not (used_up or twice or bereft or record.job in self._bad_input):
-                self.broken(f"no reason to fail: {record}")
+            is_exhausted = any(task[0] == record.job and count >= limit for task, count in self._charges.items())
+            failed_twice = any(key[0] == record.job and count > 1 for key, count in self._records.items())
+            lost_input_job = self.model.jobs[record.job].misses_job()
+            if not (is_exhausted or failed_twice or lost_input_job or record.job in self._bad_input):
+                self.broken(f"a job failed without a valid reason: {record}")

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class CommittedOnce(Law):
-    """Reads the durable records."""
+    """Checks in the durable journal records that no task has two committed attempts at once."""
 
     def __init__(self) -> None:
         self._committed: dict[tuple[str, int, int], int] = {}
@@ -23,7 +23,10 @@ class CommittedOnce(Law):
         if isinstance(record, AttemptCommitted):
             task = (record.job, record.stage, record.task)
             if task in self._committed:
-                self.broken(f"{task} is committed as attempt {self._committed[task]}, and now as {record.attempt}")
+                self.broken(
+                    f"task {task} already has committed attempt {self._committed[task]}, but attempt "
+                    f"{record.attempt} was committed too"
+                )
             if (*task, record.attempt) in self._ever:
                 self.broken(f"attempt {record.attempt} of {task} is committed for the second time")
             if record.job in self._ended:
@@ -33,7 +36,9 @@ class CommittedOnce(Law):
         elif isinstance(record, OutputLost):
             task = (record.job, record.stage, record.task)
             if self._committed.pop(task, None) != record.attempt:
-                self.broken(f"attempt {record.attempt} of {task} was lost, and had not been committed")
+                self.broken(
+                    f"the output of attempt {record.attempt} of {task} was recorded as lost, but was not committed"
+                )
         elif isinstance(record, JobEnded):
             if record.job in self._ended:
                 self.broken(f"{record.job} has ended twice")

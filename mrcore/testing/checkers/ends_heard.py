@@ -1,7 +1,7 @@
-"""The scheduler hears how each attempt of an honest worker has ended, whatever happens to connections.
+"""Invariant: the scheduler learns the outcome of every attempt on a correct worker, even if connections break.
 
-An attempt that its worker does not list for the time of a lease counts as vanished. That is for workers that forget
-what they ran, for messages that are under way for too long, and for workers whose lease was over first.
+An attempt that its worker does not list for a whole lease period counts as vanished. That may happen only if the worker
+forgot the attempt, its messages were delayed too long, or its lease expired first.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ if TYPE_CHECKING:
 
 
 class EndsHeard(Promise):
-    """Remembers which attempts have begun on honest workers."""
+    """Checks that a correct worker never drops an attempt's outcome before the scheduler has received it."""
 
     def __init__(self) -> None:
         self._begun: dict[AttemptId, WorkerProcess] = {}
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
-        """Takes in an attempt."""
+        """Tracks an attempt, unless its worker is configured to forget attempts or to ignore its lease."""
         if not (process.plan.forgets or process.plan.is_zombie):
             self._begun[run.attempt] = process
 
     def on_run_ended(self, run: Run, event: of.Event) -> None:
-        """Checks that an attempt which has vanished still runs, or that its worker will say again how it ended."""
+        """Checks that an attempt deemed vanished is still running, or that its worker will resend the outcome."""
         is_vanished = isinstance(event, of.HeartbeatReceived) and not run.is_stopping
         process = self._begun.get(run.id) if is_vanished else None
-        holds = process is not None and process.alive and process.generation == run.worker.generation
-        if process is not None and holds and not process.remembers(run.id):
+        holds_lease = process is not None and process.alive and process.generation == run.worker.generation
+        if process is not None and holds_lease and not process.remembers(run.id):
             self.broken(f"{run.worker.name} ran {run.id}, and its outcome was never reported")

@@ -1,4 +1,4 @@
-"""Every job ends after the faults have, and with an outcome that its scenario allows."""
+"""Invariant: once the faults stop, every job ends, with an outcome that its scenario allows."""
 
 from __future__ import annotations
 
@@ -17,25 +17,25 @@ if TYPE_CHECKING:
 
 
 class EndsInTime(Law):
-    """Compares outcomes with those that the scenario allows."""
+    """Checks that each job ends in time, with an outcome that the scenario allows."""
 
     def __init__(self) -> None:
         self._has_ended_by_full_disk = False  # then jobs that read this one fail, too
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Notes a job that a full disk has ended, which no scenario can foresee."""
+        """Records whether a full disk ended a job, which a scenario cannot predict."""
         if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
             records = [action.record for action in actions if isinstance(action, AppendJournal)]
             self._has_ended_by_full_disk |= any(isinstance(record, JobEnded) for record in records)
 
     def on_end(self, story: Story) -> None:
-        """Checks that each job has ended, and that the client was told the same outcome."""
-        told = {job: outcome for job, outcome, _ in story.cluster.node.told}
+        """Checks that each job has ended, and that the client received the same outcome."""
+        reported_outcomes = {job: outcome for job, outcome, _ in story.cluster.node.told}
         for plan in story.scenario.jobs:
             outcome = story.outcomes[plan.name]
             if not outcome:
                 self.broken(f"{plan.name} has not ended after {story.ended_ns / 1e9:.0f} s")
             if outcome not in plan.outcomes and not (outcome == "failed" and self._has_ended_by_full_disk):
-                self.broken(f"{plan.name} {outcome}, but the expected outcome is {' or '.join(plan.outcomes)}")
-            if told.get(plan.name, outcome) != outcome:
-                self.broken(f"{plan.name} {outcome}, but a client was told that it {told[plan.name]}")
+                self.broken(f"{plan.name} ended as {outcome}, but the expected outcome is {' or '.join(plan.outcomes)}")
+            if reported_outcomes.get(plan.name, outcome) != outcome:
+                self.broken(f"{plan.name} ended as {outcome}, but the client received {reported_outcomes[plan.name]}")

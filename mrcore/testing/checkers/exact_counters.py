@@ -1,7 +1,7 @@
-"""A job's counters are the sums over its tasks, and of each task only the last committed attempt counts.
+"""Invariant: a job's counters are the sums over the last committed attempt of each of its tasks.
 
-That holds however the job ends. If it succeeded, its counters also equal the oracle's, except for those that differ
-between attempts.
+This holds however the job ends. If it succeeded, its counters also equal those of the sequential reference run, except
+for counters that vary between attempts.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class ExactCounters(Law):
-    """Compares the ledger with the durable commits and with the oracle."""
+    """Compares the ledger's counters with the durable commits and with the sequential reference run."""
 
     def __init__(self) -> None:
         self._counted: dict[str, dict[tuple[int, int], dict[str, int]]] = {}
@@ -30,19 +30,19 @@ class ExactCounters(Law):
             self._counted.setdefault(record.job, {})[record.stage, record.task] = record.counters
 
     def on_end(self, story: Story) -> None:
-        """Compares the counters of each job with both."""
+        """Compares each job's counters with the sums over its commits and, on success, with the reference run."""
         coordinator = story.cluster.coordinator
         for job, outcome in story.outcomes.items():
             if coordinator is None or job not in coordinator.scheduler.ledger.jobs or not outcome:
-                continue  # it was refused, perhaps
+                continue  # the job may have been rejected
             sums: Counter[str] = Counter()
             for counters in self._counted.get(job, {}).values():
                 sums.update(counters)
-            found = {name: count for name, count in coordinator.scheduler.ledger.jobs[job].counters.items() if count}
-            if found != (expected := {name: count for name, count in sums.items() if count}):
-                self.broken(f"{job}: counters are {found}, and its tasks have counted {expected}")
+            actual = {name: count for name, count in coordinator.scheduler.ledger.jobs[job].counters.items() if count}
+            if actual != (expected := {name: count for name, count in sums.items() if count}):
+                self.broken(f"{job}: the job's counters are {actual}, but its tasks' counters add up to {expected}")
             if outcome == "succeeded":
-                sure = {name: count for name, count in found.items() if not name.startswith(VARYING)}
+                deterministic = {name: count for name, count in actual.items() if not name.startswith(VARYING)}
                 oracle = {name: count for name, count in story.cluster.jobs[job].counters.items() if count}
-                if sure != oracle:
-                    self.broken(f"{job}: counters are {sure}, not {oracle}")
+                if deterministic != oracle:
+                    self.broken(f"{job}: the job's counters are {deterministic}, but the reference run has {oracle}")

@@ -1,12 +1,11 @@
-"""The scheduler gives a free slot to the job that holds the least for its weight, and leaves no slot idle.
+"""Invariant: a free slot goes to the job with the smallest share (slots per weight), and no slot stays idle.
 
-Jobs that hold equally many take turns. While one of them waits, another one is served at most once, and once more for
-each time that its weight is that of the first.
+Jobs with equal shares take turns. While job A waits, job B is served at most 1 + weight(B) / weight(A) times.
 
-The law judges only tasks that could start at once wherever they fit: all their inputs are committed, and none of their
-attempts has failed. A task whose input is on a host may wait for that one. Any other does not wait behind a job that
-holds more for its weight, nor, when time passes, while a worker has room for it. No worker gets more than it has room
-for, or a task of a job that wants another build.
+Only tasks that could start immediately on any worker with capacity are checked: their inputs are committed, and none of
+their attempts has failed. A task with a preferred host may wait for that host. No other task may wait behind a job with
+a larger share, or remain pending at a tick while a worker has capacity for it. No worker gets more work than its
+capacity, or a task of a job that requires another build.
 """
 
 from __future__ import annotations
@@ -32,69 +31,72 @@ if TYPE_CHECKING:
 
 
 class FairShares(Promise):
-    """Notes what each job held when a slot was given away, and looks at who is left."""
+    """Records the jobs' shares whenever a slot is assigned, and compares them with the jobs left waiting."""
 
     def __init__(self) -> None:
+        # For each slot assigned during this event: the job, the worker, its free capacity, and all jobs' shares.
         self._given: list[tuple[str, Worker, tuple[int, int, int], dict[str, float]]] = []
-        self._weights: dict[str, int] = {}  # of jobs when they were last served
+        self._weights: dict[str, int] = {}  # each job's weight when it was last served
         self._life: Scheduler | None = None
-        self._passed: dict[str, Counter[str]] = {}  # by job that waits: how often others were served in its place
+        self._passed: dict[str, Counter[str]] = {}  # by waiting job: how often each other job was served instead
 
     def on_decided(self, record: Record, event: of.Event) -> None:
-        """A job of another weight counts anew."""
+        """Resets the count of a job's turns when its options, and so possibly its weight, change."""
         if isinstance(record, OptionsChanged):
-            for passed in self._passed.values():
-                passed.pop(record.job, None)
+            for counts in self._passed.values():
+                counts.pop(record.job, None)
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
-        """Checks that the worker has room, and notes the share of every job."""
+        """Checks that the worker has the capacity and the build for an attempt, and records every job's share."""
         spec = self._spec(run)
-        room = self._room(run.worker)
-        if not _fits(spec, room):
-            self.broken(f"{run.worker.name} has {room} left of slots, memory and processors: {action}")
+        capacity = self._room(run.worker)
+        if not _fits(spec, capacity):
+            self.broken(f"{run.worker.name} has {capacity} left of slots, memory and processors: {action}")
         if not self._suits(run.id.job, run.worker):
-            self.broken(f"{run.worker.name} is of {run.worker.build}, and the job wants another: {action}")
+            self.broken(f"{run.worker.name} runs {run.worker.build}, but the job requires another build: {action}")
         if not action.is_speculative:
             running = [(name, job) for name, job in self.model.jobs.items() if not job.is_over]
             if len(running) > 1:
                 shares = {name: job.running / job.options.weight for name, job in running}
-                self._given.append((run.id.job, run.worker, room, shares))
+                self._given.append((run.id.job, run.worker, capacity, shares))
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks that no job with a smaller share still has a task that fits where a slot was given away."""
+        """Checks that no job with a smaller share has a pending task that would have fitted an assigned slot."""
         is_tick = isinstance(event, of.TimePassed)
         if not self._given and not is_tick:
             return
-        if self._life is not self.model.scheduler:  # a new one begins with new turns
+        if self._life is not self.model.scheduler:  # a restarted scheduler does not remember whose turn it is
             self._life = self.model.scheduler
             self._passed.clear()
             self._weights.clear()
-        left = list(self._left())
-        for given, worker, room, shares in self._given:
-            self._passed.pop(given, None)
-            self._weights[given] = self.model.jobs[given].options.weight
-            waiting = {name for name, spec in left if _fits(spec, room) and self._suits(name, worker)}
-            for name in sorted(waiting & shares.keys() - {given}):
-                if shares[name] < shares[given]:
-                    said = f"{shares[given]:g} for its weight, and {name}, which holds {shares[name]:g}"
-                    self.broken(f"{given} gets a slot of {worker.name} and holds {said}, could use it")
-                if shares[name] == shares[given]:
-                    self._check_turn(name, given)
+        runnable = list(self._left())
+        for served_job, worker, capacity, shares in self._given:
+            self._passed.pop(served_job, None)
+            self._weights[served_job] = self.model.jobs[served_job].options.weight
+            waiting = {name for name, spec in runnable if _fits(spec, capacity) and self._suits(name, worker)}
+            for name in sorted(waiting & shares.keys() - {served_job}):
+                if shares[name] < shares[served_job]:
+                    said = f"{shares[served_job]:g} for its weight, and {name}, which holds {shares[name]:g}"
+                    self.broken(f"{served_job} gets a slot of {worker.name} and holds {said}, could use it")
+                if shares[name] == shares[served_job]:
+                    self._check_turn(name, served_job)
         if is_tick:
-            self._check_idle(left)
+            self._check_idle(runnable)
         self._given.clear()
 
-    def _check_turn(self, name: str, given: str) -> None:
-        """Counts that a job was served in the place of another one that holds as many."""
-        passed = self._passed.setdefault(name, Counter())
-        passed[given] += 1
-        before = self._weights.get(name, 1)
-        weight = self._weights[given]
-        if (passed[given] - 1) * before > weight:
-            self.broken(f"{given} is served {passed[given]} times, and {name}, which holds as many, waits")
+    def _check_turn(self, waiting_job: str, served_job: str) -> None:
+        """Checks that a job does not overtake a job with an equal share more often than their weights allow."""
+        counts = self._passed.setdefault(waiting_job, Counter())
+        counts[served_job] += 1
+        waiting_weight = self._weights.get(waiting_job, 1)
+        served_weight = self._weights[served_job]
+        if (counts[served_job] - 1) * waiting_weight > served_weight:
+            self.broken(
+                f"{served_job} was served {counts[served_job]} times while {waiting_job} waited with an equal share"
+            )
 
     def _left(self) -> Iterator[tuple[str, StageSpec]]:
-        """Stages with a task that could be started anywhere."""
+        """Yields the job name and spec of each stage that has a pending task able to start on any worker."""
         model = self.model
         for name, job in model.scheduler._core.jobs.items():
             for stage in job.stages:
@@ -105,19 +107,24 @@ class FairShares(Promise):
                             yield name, stage.spec
                             break
 
-    def _check_idle(self, left: list[tuple[str, StageSpec]]) -> None:
-        known = self.model.scheduler._core.workers
+    def _check_idle(self, runnable: list[tuple[str, StageSpec]]) -> None:
+        """Checks that no live worker has free capacity for a runnable task."""
+        workers = self.model.scheduler._core.workers
         for name, worker in self.model.workers.items():
-            if name in known and known[name].state == LIVE and known[name].generation == worker.generation:
-                room = self._room(worker)
-                for job, spec in left:
-                    if _fits(spec, room) and self._suits(job, worker):
-                        self.broken(f"{name} has {room} left of slots, memory and processors, and {job} a task for it")
+            if name in workers and workers[name].state == LIVE and workers[name].generation == worker.generation:
+                capacity = self._room(worker)
+                for job, spec in runnable:
+                    if _fits(spec, capacity) and self._suits(job, worker):
+                        self.broken(
+                            f"{name} has free (slots, memory, CPU) {capacity}, but a task of {job} that fits was not "
+                            "started"
+                        )
 
     def _suits(self, job: str, worker: Worker) -> bool:
         return self.model.jobs[job].options.build in ("", worker.build)
 
     def _room(self, worker: Worker) -> tuple[int, int, int]:
+        """Returns a worker's free slots, bytes of memory and milli-CPUs."""
         specs = [self._spec(run) for run in worker.runs.values()]
         return (
             worker.slots - len(specs),
@@ -129,6 +136,7 @@ class FairShares(Promise):
         return self.model.jobs[run.id.job].specs[run.id.stage]
 
 
-def _fits(spec: StageSpec, room: tuple[int, int, int]) -> bool:
-    slots, memory_bytes, cpu_milli = room
+def _fits(spec: StageSpec, capacity: tuple[int, int, int]) -> bool:
+    """Returns whether a task of the stage fits in a worker's free capacity."""
+    slots, memory_bytes, cpu_milli = capacity
     return slots > 0 and memory_bytes >= spec.memory_bytes and cpu_milli >= spec.cpu_milli

@@ -1,7 +1,7 @@
-"""When the scheduler takes an honest worker for lost, that worker has stopped its attempts already.
+"""Invariant: by the time the scheduler declares a correct worker lost, that worker has stopped its attempts.
 
-So no task runs in two places because of a bad network, and a worker that comes back finds its slots free. A zombie goes
-on, and a worker that stalls does not know the time.
+So network faults never make a task run in two places, and a returning worker has all its slots free. Zombie workers,
+which ignore their lease, and stalled workers, which cannot notice the time, are exempt.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ if TYPE_CHECKING:
 
 
 class GivesUpFirst(Law):
-    """Looks at each worker when its lease ends."""
+    """Checks that a worker has stopped its attempts when the scheduler expires its lease."""
 
     def __init__(self) -> None:
         self._lost: set[str] = set()
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks the workers that are lost since the last tick."""
+        """Checks that the workers declared lost since the last tick run no attempts."""
         coordinator = self.cluster.coordinator
         if not isinstance(event, of.TimePassed) or coordinator is None:
             return

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 
 class JournaledFirst(Law):
-    """Remembers what is durable, and asks before each action."""
+    """Tracks the durable journal records, and checks each action against them."""
 
     def __init__(self) -> None:
         self._life = 0
@@ -34,11 +34,11 @@ class JournaledFirst(Law):
         self._ended: dict[str, str] = {}
         self._committed: set[tuple[str, int, int, int]] = set()
         self._outputs: dict[tuple[str, int], int] = {}  # commits of a stage so far
-        self._tasks: set[tuple[str, int, int]] = set()  # of these
+        self._tasks: set[tuple[str, int, int]] = set()  # the tasks that have been committed
         self._skipped: set[tuple[str, int, int, bytes]] = set()
 
     def on_record_durable(self, record: Record) -> None:
-        """Allows the actions that follow from the record."""
+        """Records a durable decision, which permits the actions that follow from it."""
         if isinstance(record, LifeBegan):
             self._life = record.life
         elif isinstance(record, JobAdmitted):
@@ -51,7 +51,7 @@ class JournaledFirst(Law):
             self._committed.add((record.job, record.stage, record.task, record.attempt))
             self._tasks.add((record.job, record.stage, record.task))
             self._add_output(record)
-        elif isinstance(record, OutputShared):  # its readers are told of it again
+        elif isinstance(record, OutputShared):  # the output is announced to its readers again
             self._add_output(record)
 
     def _add_output(self, record: AttemptCommitted | OutputShared) -> None:
@@ -79,15 +79,17 @@ class JournaledFirst(Law):
             self._check_start(action, action.attempt)
 
     def _check_start(self, action: StartAttempt | ResumeAttempt | AddInputs, attempt: AttemptId) -> None:
+        """Checks that an attempt's job, coordinator incarnation, inputs and skipped records are all durable."""
         life = 1 + attempt.attempt // ATTEMPTS_PER_LIFE
-        is_ours = life == self._life if isinstance(action, StartAttempt) else life <= self._life  # it may be adopted
-        self._check(attempt.job in self._jobs and is_ours, action)
+        # A resumed attempt may come from an earlier coordinator.
+        has_valid_life = life == self._life if isinstance(action, StartAttempt) else life <= self._life
+        self._check(attempt.job in self._jobs and has_valid_life, action)
         for inputs in action.inputs:
             self._check(inputs.stop - inputs.start <= self._outputs.get((inputs.job, inputs.stage), 0), action)
         if isinstance(action, StartAttempt):
             for record in action.skip:
                 self._check((*attempt[:3], record) in self._skipped, action)
 
-    def _check(self, follows: bool, action: Action) -> None:
-        if not follows:
-            self.broken(f"performed before its journal record was durable: {action}")
+    def _check(self, is_journaled: bool, action: Action) -> None:
+        if not is_journaled:
+            self.broken(f"an action was performed before its journal record was durable: {action}")

@@ -1,4 +1,4 @@
-"""A law: a witness of a story that raises when something happens that must not."""
+"""The base class of invariant checkers ("laws"), which observe a simulation and raise on a violation."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from mrcore.testing.stories.story import Witness
 
 
 class BrokenLawError(AssertionError):
-    """A story in which a law did not hold.
+    """An invariant was violated during a simulation.
 
     Attributes:
-        law: its name.
-        text: what happened.
+        law: the name of the invariant.
+        text: a description of the violation.
     """
 
     def __init__(self, law: str, text: str) -> None:
@@ -22,8 +22,8 @@ class BrokenLawError(AssertionError):
 
 
 class Law(Witness):
-    """A witness with a name, which is that of its module."""
+    """Checks one invariant during a simulation. The invariant is named after the subclass's module."""
 
     def broken(self, text: str) -> NoReturn:
-        """Ends the story."""
+        """Aborts the simulation by raising BrokenLawError with this invariant's name."""
         raise BrokenLawError(type(self).__module__.rpartition(".")[2], text)

@@ -1,4 +1,4 @@
-"""All laws, and the function that plays a story under them: ``mrcore simulate`` and the tests call it."""
+"""Runs a simulation under all invariant checkers: the entry point for ``mrcore simulate`` and the tests."""
 
 from __future__ import annotations
 
@@ -63,40 +63,40 @@ PROMISES: tuple[type[Promise], ...] = (
     LostForAReason,
     SlotsYielded,
 )
-"""Laws that ask the model, which therefore hears of everything before they do."""
+"""The checkers that consult the reference model, which must therefore see each event before they do."""
 
 
 def try_seed(seed: int, trace: Trace | None = None) -> Story:
-    """Plays the story of a seed under all laws, and under one more: nothing raises.
+    """Simulates a seed under all invariant checkers, and returns the finished run.
 
     Raises:
-        BrokenLawError: one did not hold.
+        BrokenLawError: an invariant was violated, or the simulation raised any other exception.
     """
     try:
-        promises = [promise() for promise in PROMISES]
-        return play(seed, [Model(promises), *promises, *(law() for law in LAWS)], trace)
+        model_laws = [law() for law in PROMISES]
+        return play(seed, [Model(model_laws), *model_laws, *(law() for law in LAWS)], trace)
     except BrokenLawError:
         raise
     except coordinator_node.LostRecordsError as error:
         raise BrokenLawError("nothing_lost", str(error)) from error
-    except Exception as error:  # any exception is a defect, and its seed has to be named
+    except Exception as error:  # any exception is a bug that must be reported with its seed
         raise BrokenLawError("never_raises", f"{type(error).__name__}: {error}") from error
 
 
 def declared() -> Coverage:
-    """Counts from zero of all that can happen: kinds of faults, and rows of the scheduler's tables."""
+    """Returns zeroed coverage counters for every kind of fault and every state transition of the scheduler."""
     kinds = {
         "clock": ("skew", "drift"),
         "coordinator": coordinator_node.KINDS,
         "disk": disk.KINDS,
         "fetch": fetching.KINDS,
-        # 64 MiB under way in one direction do not come about in small stories; tests of the network have them.
+        # Small simulations never have 64 MiB in flight in one direction; the network's own tests cover that.
         "network": tuple(kind for kind in network.KINDS if kind != "overflow"),
         "port": ports.KINDS,
         "shared": ("power_cut",),
         unauthenticated_peer.NODE: unauthenticated_peer.KINDS,
         "worker": worker_node.KINDS,
     }
-    names = [f"{where}.{kind}" for where, some in kinds.items() for kind in some]
+    names = [f"{component}.{kind}" for component, component_kinds in kinds.items() for kind in component_kinds]
     tables = [kind.TABLE for kind in (attempt, job, stage, task, worker)]
     return Coverage([*names, *(f"row.{table.name}.{row.source}.{row.event}" for table in tables for row in table.rows)])

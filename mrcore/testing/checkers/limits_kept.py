@@ -1,9 +1,9 @@
-"""A task may fail as often as its job allows, no more and no less, and the scheduler counts each failure that counts.
+"""Invariant: a task may fail exactly as often as its job allows, and every countable failure is counted.
 
-The scheduler charges an attempt to its task in the same answer, if the attempt fails by itself, its process dies or it
-reads nothing for too long. After a task has failed twice on a record, its attempts skip the record, as long as the job
-allows more skips; if it does not, and a user's function failed, the job fails. The job also fails with the last failure
-that a task may have, and not before, unless it has found a full disk.
+If an attempt fails on its own, its process dies, or it makes no progress for too long, the scheduler charges the
+failure to the task while handling the same event. After a task has failed twice on a record, its attempts skip that
+record if the job allows more skips. If not, and a user function failed, the job fails. The job also fails on a task's
+last allowed failure, and no earlier, unless a disk is full.
 """
 
 from __future__ import annotations
@@ -28,14 +28,15 @@ _FREE = (*UNCOUNTED, FailureClass.BAD_INPUT)
 
 
 class LimitsKept(Promise):
-    """Works out which charges, skips and ends of jobs must follow from an event, and looks for them in the answer."""
+    """Predicts the charged failures, skipped records and job failures of each event, and checks the actions."""
 
     def __init__(self) -> None:
-        self._due: dict[AttemptId, None] = {}  # to be charged in this answer
-        self._wanted: list[tuple[str, RecordSkipped | str]] = []  # what must follow: a skip, or the end of a job
+        self._due: dict[AttemptId, None] = {}  # the attempts that the current event must charge
+        # (job, the record to skip or the reason why the job must fail).
+        self._wanted: list[tuple[str, RecordSkipped | str]] = []
 
     def on_run_ended(self, run: Run, event: of.Event) -> None:
-        """Expects a charge, if the failure counts."""
+        """Expects an attempt to be charged to its task if it ended with a countable failure."""
         if run.is_stopping:
             return
         failed = isinstance(event, of.AttemptFailed) and event.failure not in _FREE
@@ -43,27 +44,31 @@ class LimitsKept(Promise):
             self._due[run.id] = None
 
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
-        """Expects a charge for a time-out, and checks that the attempt was silent for so long."""
-        if action.reason is CancelReason.TIMED_OUT and not (run is not None and run.is_stopping):  # else said again
+        """Expects a charge for a timeout, and checks that the attempt really exceeded its time limit."""
+        # Ignore a repeated cancellation.
+        if action.reason is CancelReason.TIMED_OUT and not (run is not None and run.is_stopping):
             self._due[action.attempt] = None
             if run is None or self._silent_ns(run) <= self.model.jobs[run.id.job].options.timeout_ns:
-                self.broken(f"timed out, and was not silent for so long: {action}")
+                self.broken(f"an attempt was timed out before it exceeded its time limit: {action}")
             if not run.worker.is_present:
-                self.broken(f"timed out, and its worker has no connection to say what it reads: {action}")
+                self.broken(
+                    "an attempt was timed out while its worker was disconnected and could not report progress: "
+                    f"{action}"
+                )
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
-        """Checks that the attempt is told all records that it has to skip."""
+        """Checks that a new attempt is given all the records that it must skip."""
         skipped = self.model.jobs[run.id.job].skipped.get(run.id[:3], [])
         if sorted(action.skip) != sorted(skipped):
             self.broken(f"{action} is to pass over {skipped}")
 
     def on_decided(self, record: Record, event: of.Event) -> None:
-        """Takes in a charge, and expects what has to follow from it."""
+        """Checks that a charged failure was expected, and predicts the resulting skip or job failure."""
         if not isinstance(record, AttemptCharged):
             return
         task = (record.job, record.stage, record.task)
         if self._due.pop((*task, record.attempt), self) is self:  # type: ignore[call-overload]
-            self.broken(f"charged, and there is no failure that counts: {record}")
+            self.broken(f"an attempt was charged to its task without a countable failure: {record}")
         job = self.model.jobs[record.job]
         if record.record and job.charged[task, record.record] > 1:
             if job.skips < job.options.skip_bad_max:
@@ -76,41 +81,41 @@ class LimitsKept(Promise):
             self._wanted.append((record.job, f"{task} failed {job.failures[task]} times"))
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks that the answer held all that was expected, and no skip or failed job beyond that."""
+        """Checks that the actions include all expected charges, skips and job failures, and no others."""
         if isinstance(event, of.TimePassed):
             self._check_silence()
         if not actions:
             return
         records = [action.record for action in actions if isinstance(action, AppendJournal)]
         ended = {record.job: record for record in records if isinstance(record, JobEnded)}
-        for name in self._due:
-            if name.job not in ended:
-                self.broken(f"{name} failed, and that is not counted: {event}")
-        for job, what in self._wanted:
-            if (what not in records) if isinstance(what, RecordSkipped) else (job not in ended):
-                self.broken(f"{job} continues unchanged: {what}")
-        wanted = [what for _, what in self._wanted]
-        doomed = {job for job, what in self._wanted if isinstance(what, str)}
+        for attempt in self._due:
+            if attempt.job not in ended:
+                self.broken(f"attempt {attempt} failed, but the failure was not charged to its task: {event}")
+        for job, effect in self._wanted:
+            if (effect not in records) if isinstance(effect, RecordSkipped) else (job not in ended):
+                self.broken(f"{job} should have skipped a record or failed, but did not: {effect}")
+        expected_effects = [effect for _, effect in self._wanted]
+        failing_jobs = {job for job, effect in self._wanted if isinstance(effect, str)}
         if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
-            doomed.add(event.attempt.job)
+            failing_jobs.add(event.attempt.job)
         for record in records:
-            if isinstance(record, RecordSkipped) and record not in wanted:
-                self.broken(f"no reason to skip: {record}")
+            if isinstance(record, RecordSkipped) and record not in expected_effects:
+                self.broken(f"a record was skipped without a valid reason: {record}")
         if any(isinstance(record, AttemptCharged) for record in records):
             for job, record in ended.items():
-                if record.outcome == "failed" and job not in doomed and not self.model.jobs[job].misses_job():
-                    self.broken(f"it may fail more often: {record}")
+                if record.outcome == "failed" and job not in failing_jobs and not self.model.jobs[job].misses_job():
+                    self.broken(f"a job failed before its task had used up its attempts: {record}")
         self._due.clear()
         self._wanted.clear()
 
     def _silent_ns(self, run: Run) -> int:
-        """For how long it has read nothing, though its inputs are there."""
+        """Returns how long an attempt has made no progress while its inputs were available."""
         model = self.model
         (job, stage, _, _) = run.id
         return model.now_ns - max(run.progress_ns, model.jobs[job].opened_ns[stage])
 
     def _check_silence(self) -> None:
-        """Checks that no attempt runs on which was silent for too long when the scheduler last looked."""
+        """Checks that no attempt still runs that had exceeded its timeout at the scheduler's last check."""
         config = self.cluster.scenario.config
         jobs = self.model.jobs
         slack_ns = config.speculation_interval_ns + 2 * config.tick_ns
@@ -119,6 +124,9 @@ class LimitsKept(Promise):
             timeout_ns = job.options.timeout_ns
             if not timeout_ns or run.is_stopping or not run.worker.is_present or not job.has_inputs(run.id.stage):
                 continue
-            silent_ns = min(self._silent_ns(run), self.model.now_ns - job.changed_ns)
-            if silent_ns > timeout_ns + slack_ns:
-                self.broken(f"{run.id} has read nothing for {silent_ns:,} ns, of {timeout_ns:,}")
+            stalled_ns = min(self._silent_ns(run), self.model.now_ns - job.changed_ns)
+            if stalled_ns > timeout_ns + slack_ns:
+                self.broken(
+                    f"{run.id} still runs after {stalled_ns:,} ns without progress, but its timeout is "
+                    f"{timeout_ns:,} ns"
+                )

@@ -1,9 +1,9 @@
-"""When one of two attempts is committed, the scheduler stops the other in the same answer and discards its output.
+"""Invariant: when one of a task's two attempts commits, the other is cancelled at once and its output discarded.
 
-It also stops the attempts of jobs that have ended. When a worker comes back with an attempt that was told to stop, the
-scheduler tells it again. An attempt that finishes after it was told to stop leaves an output
-that no task owns: the scheduler discards it where it is, and so it does with an output that a reader found damaged or
-missing. It never discards the output of a committed task.
+The scheduler also cancels the attempts of jobs that have ended, and repeats a cancellation when a worker reconnects
+with the cancelled attempt. An attempt that finishes despite its cancellation leaves an orphaned output. The scheduler
+discards such an output where it is stored, as it does an output that a reader found corrupt or missing. It never
+discards the output of a committed task.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ if TYPE_CHECKING:
 
 
 class LosersCleared(Promise):
-    """Works out which attempts must stop and which outputs must go, and looks for that in the answer."""
+    """Predicts which attempts must be cancelled and which outputs discarded, and checks the actions."""
 
     def __init__(self) -> None:
         self._to_stop: dict[AttemptId, CancelReason] = {}
         self._to_discard: dict[AttemptId, str] = {}
-        self._again: dict[AttemptId, None] = {}  # attempts that must be told again
+        self._again: dict[AttemptId, None] = {}  # attempts whose cancellation must be resent
 
     def on_run_ended(self, run: Run, event: of.Event) -> None:
-        """Expects the output of an attempt to be discarded, if it was told to stop."""
+        """Expects the output to be discarded if a cancelled attempt finishes anyway."""
         if run.is_stopping and isinstance(event, of.AttemptFinished):
             self._to_discard[run.id] = self._holder(run)
 
     def on_decided(self, record: Record, event: of.Event) -> None:
-        """Expects the attempts to stop that a commit or the end of a job makes useless."""
+        """Predicts the cancellations after a commit or a job's end, and the removal of an unreadable output."""
         model = self.model
         if isinstance(record, OutputLost) and isinstance(event, of.FetchFailed):
             if event.output == (record.job, record.stage, record.task, record.attempt):
@@ -52,42 +52,48 @@ class LosersCleared(Promise):
                     self._to_stop.setdefault(run.id, CancelReason.JOB_ENDED)
 
     def on_resume(self, run: Run, action: ResumeAttempt) -> None:
-        """Expects the attempt to be told again, if it was told to stop."""
+        """Expects the cancellation to be resent when a worker resumes a cancelled attempt."""
         if run.is_stopping:
             self._again[run.id] = None
 
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
-        """Checks that the message goes to the worker that runs the attempt, and has a reason."""
+        """Checks that a cancellation is justified, and goes to the worker that runs the attempt."""
         if run is None:
             return
         if run.is_stopping and run.id not in self._again:
-            self.broken(f"told to stop again: {action}")
+            self.broken(f"an attempt was cancelled a second time: {action}")
         if (action.worker, action.generation) != (run.worker.name, run.worker.generation):
-            self.broken(f"{run.worker.name}, generation {run.worker.generation}, runs it: {action}")
+            self.broken(
+                f"a cancellation should have gone to {run.worker.name}, generation {run.worker.generation}: {action}"
+            )
         if run.is_stopping:
             del self._again[run.id]
             return
-        wanted = self._to_stop.pop(run.id, None)
-        if wanted is not action.reason and action.reason in (CancelReason.TWIN_COMMITTED, CancelReason.JOB_ENDED):
-            self.broken(f"no reason to stop: {action}")
+        expected_reason = self._to_stop.pop(run.id, None)
+        if expected_reason is not action.reason and action.reason in (
+            CancelReason.TWIN_COMMITTED,
+            CancelReason.JOB_ENDED,
+        ):
+            self.broken(f"an attempt was cancelled for a reason that does not apply: {action}")
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks that the answer held all that was expected, and discards no output of a task."""
-        for name, reason in self._to_stop.items():
-            self.broken(f"{name} keeps running: {reason.value}")
-        for name in self._again:
-            self.broken(f"{name} was told to stop, and its worker may not have heard that")
+        """Checks that all expected cancellations and discards happened, and that no committed output was discarded."""
+        for attempt, reason in self._to_stop.items():
+            self.broken(f"{attempt} keeps running, but should have been cancelled: {reason.value}")
+        for attempt in self._again:
+            self.broken(f"the cancellation of {attempt} was not resent after its worker reconnected")
         for action in actions:
             if isinstance(action, DiscardOutput):
-                name = action.attempt
+                attempt = action.attempt
                 holder = self._to_discard.pop(action.attempt, None)
-                job = self.model.jobs[name.job]
-                if not job.is_over and job.committed[name.stage].get(name.task) == name.attempt:
-                    self.broken(f"the output of a task is discarded: {action}")
+                job = self.model.jobs[attempt.job]
+                if not job.is_over and job.committed[attempt.stage].get(attempt.task) == attempt.attempt:
+                    self.broken(f"the committed output of a task was discarded: {action}")
                 if holder is not None and holder != action.holder:
                     self.broken(f"{action}, and it is on {holder or 'the disk that all share'}")
-        for name in self._to_discard:
-            self.broken(f"the output of {name} is unused, but was not removed")
+        for attempt in self._to_discard:
+            self.broken(f"the output of {attempt} is unused, but was not removed")
 
     def _holder(self, run: Run) -> str:
+        """Returns the worker that stores an attempt's output, or an empty string for the shared disk."""
         return run.worker.name if run.worker.keeps_outputs else ""
