@@ -51,7 +51,7 @@ class FairShares(Promise):
         spec = self._spec(run)
         capacity = self._room(run.worker)
         if not _fits(spec, capacity):
-            self.broken(f"{run.worker.name} has {capacity} left of slots, memory and processors: {action}")
+            self.broken(f"an attempt exceeds the free (slots, memory, CPU) {capacity} of {run.worker.name}: {action}")
         if not self._suits(run.id.job, run.worker):
             self.broken(f"{run.worker.name} runs {run.worker.build}, but the job requires another build: {action}")
         if not action.is_speculative:
@@ -76,8 +76,10 @@ class FairShares(Promise):
             waiting = {name for name, spec in runnable if _fits(spec, capacity) and self._suits(name, worker)}
             for name in sorted(waiting & shares.keys() - {served_job}):
                 if shares[name] < shares[served_job]:
-                    said = f"{shares[served_job]:g} for its weight, and {name}, which holds {shares[name]:g}"
-                    self.broken(f"{served_job} gets a slot of {worker.name} and holds {said}, could use it")
+                    self.broken(
+                        f"{served_job} (share {shares[served_job]:g}) got a slot on {worker.name}, "
+                        f"although {name} (share {shares[name]:g}) could have used it"
+                    )
                 if shares[name] == shares[served_job]:
                     self._check_turn(name, served_job)
         if is_tick:

@@ -60,7 +60,7 @@ class LimitsKept(Promise):
         """Checks that a new attempt is given all the records that it must skip."""
         skipped = self.model.jobs[run.id.job].skipped.get(run.id[:3], [])
         if sorted(action.skip) != sorted(skipped):
-            self.broken(f"{action} is to pass over {skipped}")
+            self.broken(f"an attempt must skip the records {skipped}, but was started as {action}")
 
     def on_decided(self, record: Record, event: of.Event) -> None:
         """Checks that a charged failure was expected, and predicts the resulting skip or job failure."""

@@ -90,7 +90,7 @@ class LosersCleared(Promise):
                 if not job.is_over and job.committed[attempt.stage].get(attempt.task) == attempt.attempt:
                     self.broken(f"the committed output of a task was discarded: {action}")
                 if holder is not None and holder != action.holder:
-                    self.broken(f"{action}, and it is on {holder or 'the disk that all share'}")
+                    self.broken(f"an output on {holder or 'the shared disk'} was discarded elsewhere: {action}")
         for attempt in self._to_discard:
             self.broken(f"the output of {attempt} is unused, but was not removed")
 
