@@ -1,9 +1,9 @@
-"""One life of a simulated worker.
+"""One process of a simulated worker, from its start to its death.
 
-A process connects, proves who it is, registers, sends heartbeats, and runs attempts (:mod:`attempt`). When its
-connection breaks, it registers on another one and goes on with its attempts. When its lease is over, it gives them up.
-A zombie goes on with some of them under the old generation, and sends heartbeats under it. A process that stalls does
-nothing at all for a while, and then what it would have done.
+A process connects, authenticates, registers, sends heartbeats, and runs attempts (:mod:`attempt`). When its connection
+breaks, it registers on a new one and resumes its attempts. When its lease expires, it aborts them. A *zombie* keeps
+running some of them and sends heartbeats under the old generation. A stalled process pauses completely, and then
+handles everything that became due.
 """
 
 from __future__ import annotations
@@ -39,12 +39,12 @@ _ENDS = (wire.AttemptFinished, wire.AttemptFailed)
 
 
 class WorkerProcess:
-    """One life of a worker. A receiver of its connections, and a holder of outputs.
+    """A simulated worker process, which talks to the coordinator, runs attempts and serves their outputs.
 
     Attributes:
-        runs: the attempts that it runs under its lease; those of a zombie are not among them.
-        generation: under which it runs them; 0: it has no lease.
-        woke_ns: when it last went on after it had stalled.
+        runs: the attempts that run under the current lease, excluding zombie attempts.
+        generation: the generation of the current lease, or 0 without a lease.
+        woke_ns: the end of the latest stall.
     """
 
     def __init__(self, node: WorkerNode) -> None:
@@ -64,7 +64,7 @@ class WorkerProcess:
         self.woke_ns = 0
         self._lease = WorkerLease()
         self._heartbeat_ns = 0
-        self._is_registered = False  # on the present connection
+        self._is_registered = False  # on the current connection
         self._is_draining = False
         self._zombies: list[SimulatedAttempt] = []
         self.count("start")
@@ -75,21 +75,22 @@ class WorkerProcess:
         self._connect()
 
     def end_life(self) -> None:
-        """Ends the process and all its attempts: nothing that was to happen in it happens any more."""
+        """Kills the process and its attempts, so that none of its scheduled callbacks runs."""
         self.alive = False
         del self.context.outputs.holders[self.name]
         for run in [*self.runs.values(), *self._zombies]:
             run.stop()
 
     def count(self, kind: str) -> None:
-        """Counts what happened."""
+        """Increments the coverage counter ``worker.KIND``."""
         self.world.coverage.add(f"worker.{kind}")
 
     def after(self, delay_ns: int, callback: Callable[..., object], *args: Any) -> Timer:
-        """Lets something happen in this process, by its host's clock, unless it is dead by then."""
+        """Schedules a callback after a delay on the host's clock. It is dropped if the process has died by then."""
         return self.host.clock.after(delay_ns, self._do, callback, args)
 
     def _do(self, callback: Callable[..., object], args: tuple[Any, ...]) -> None:
+        """Runs a callback now, defers it while the process is stalled, or drops it if the process is dead."""
         if not self.alive:
             return
         if self.is_stalled:
@@ -97,12 +98,12 @@ class WorkerProcess:
             return
         callback(*args)
 
-    # What attempts ask
+    # Called by attempts
 
     def say(self, message: wire.FromWorker, end: End | None = None) -> None:
-        """Sends a message on a connection, or on the present one if that is over; without any, drops it.
+        """Sends a message on ``end`` if that is open, or else on the current connection; without either, drops it.
 
-        Keeps the end of an attempt until the coordinator has heard it.
+        An attempt's result is also kept for resending until the coordinator acknowledges it.
         """
         if not isinstance(message, wire.Register) and getattr(message, "generation", 0) == self.generation:
             if isinstance(message, _ENDS):
@@ -114,11 +115,11 @@ class WorkerProcess:
             end.send(self._frames.encode(FROM_WORKER.encode(message)))
 
     def remembers(self, attempt: AttemptId) -> bool:
-        """Whether it runs an attempt, or will say again how that ended."""
+        """Returns whether an attempt is still running here, or has a result that will be resent."""
         return attempt in self.runs or attempt in self._lease.unheard()
 
     def finished(self, run: SimulatedAttempt) -> None:
-        """Forgets an attempt that is over."""
+        """Removes an attempt that has ended, and notifies the observers."""
         run.stop()
         if self.runs.get(run.attempt) is run:
             del self.runs[run.attempt]
@@ -128,25 +129,26 @@ class WorkerProcess:
         self.context.tell("on_attempt_ended", self, run)
 
     def bad_record(self) -> bytes:
-        """The record of which it may have died, as the scheduler names it; empty, if its parent cannot know."""
+        """Returns the name of the record that may have killed this process, or empty bytes if that is ambiguous."""
         runs = list(self.runs.values())
         return runs[0].bad_record() if len(runs) == 1 else b""
 
     def report_false_loss(self, name: str, generation: int) -> None:
-        """Reports a sound output, which it has read, as damaged."""
+        """Reports a valid input as corrupt, as an injected fault."""
         self.count("false_loss")
         self.say(wire.OutputLost(generation, name, LossReason.CORRUPT, None))
 
     # The connection
 
     def _connect(self) -> None:
+        """Opens a new connection to the coordinator, and starts the handshake timeout."""
         world = self.world
         now_ns = world.clock.now_ns
         self._handshake = Handshake(Role.WORKER, self.name, TOKEN, self.rng.randbytes(32), now_ns + TIMEOUT_NS)
         self._frames = StampedFrames(self.context.clock_of(self.host.name), FROM_COORDINATOR_BYTES_MAX)
         self._is_known = False
         self._end = world.network.connect(self.name, COORDINATOR, self)
-        self._resumes = 0  # the generation that its last registration named attempts of
+        self._resumes = 0  # the generation whose attempts the last registration listed
         self._patience = self.after(TIMEOUT_NS + 1, self._give_up, self._end)
 
     def _give_up(self, end: End) -> None:
@@ -159,11 +161,11 @@ class WorkerProcess:
         self._do(self._greet, (end,))
 
     def on_bytes(self, end: End, data: bytes) -> None:
-        """Takes in bytes of the coordinator."""
+        """Handles bytes received from the coordinator."""
         self._do(self._receive, (end, data))
 
     def on_closed(self, end: End, why: str) -> None:
-        """Connects again after a while."""
+        """Schedules a reconnect after the connection has ended."""
         self._do(self._closed, (end,))
 
     def _greet(self, end: End) -> None:
@@ -175,8 +177,9 @@ class WorkerProcess:
             self._lose_connection("disconnected" if self._is_known else "refused")
 
     def _receive(self, end: End, data: bytes) -> None:
+        """Feeds received bytes to the handshake, registers once it succeeds, and then handles each message."""
         if end is not self._end or not end.open:
-            return  # a connection that it left
+            return  # an abandoned connection
         if not self._is_known:
             step = self._handshake.handle_bytes(data, self.world.clock.now_ns)
             if step.send:
@@ -202,6 +205,7 @@ class WorkerProcess:
                 return
 
     def _lose_connection(self, kind: str) -> None:
+        """Marks the connection as lost, counts that as ``kind``, and schedules a reconnect."""
         self.count(kind)
         self._patience.cancel()
         if self.plan.is_zombie and self.rng.random() < 0.5:
@@ -217,7 +221,7 @@ class WorkerProcess:
             self._connect()
 
     def _register(self) -> None:
-        """Asks for a lease, and goes on with what it runs, if it still has one."""
+        """Requests a lease, listing the running attempts and unacknowledged results so that they can be resumed."""
         plan = self.plan
         lease = self._lease
         addresses = self.addresses if plan.keeps_outputs else ()
@@ -227,16 +231,18 @@ class WorkerProcess:
             self.count("resume")
         lease.register(self.host.clock.now_ns)
         self._resumes = self.generation
-        room = (plan.slots, plan.memory_bytes)
-        self.say(wire.Register(self.name, lease.generation, *room, plan.host, addresses, running, plan.build))
+        capacity = (plan.slots, plan.memory_bytes)
+        self.say(wire.Register(self.name, lease.generation, *capacity, plan.host, addresses, running, plan.build))
 
     def _running(self) -> tuple[fields.RunningAttempt, ...]:
+        """Returns the running attempts with their progress, for a heartbeat or a registration."""
         now_ns = self.world.clock.now_ns
         return tuple([fields.RunningAttempt(name, run.progress_bytes(now_ns)) for name, run in self.runs.items()])
 
     # The lease
 
     def _hear(self, message: object) -> None:
+        """Handles a message from the coordinator, ignoring commands for a stale generation."""
         match message:
             case wire.Registered():
                 self._begin(message)
@@ -259,10 +265,13 @@ class WorkerProcess:
                 self.files.forget(message.job)
 
     def _begin(self, message: wire.Registered) -> None:
+        """Adopts a newly granted lease, resends unacknowledged results, and starts the heartbeats."""
         lease = self._lease
-        assert message.generation > lease.generation, "generations rise"
-        ends = lease.grant(message)
-        if self._resumes != self.generation:  # its lease ended meanwhile, and it gave up what it had named
+        assert message.generation > lease.generation, (
+            "the coordinator granted a generation that is not above the previous one"
+        )
+        results = lease.grant(message)
+        if self._resumes != self.generation:  # the old lease expired meanwhile, so the listed attempts were aborted
             lease.give_up()
             self._register()
             return
@@ -274,32 +283,33 @@ class WorkerProcess:
         for run in self.runs.values():
             run.generation = message.generation
             run.end = self._end
-        for end in ends:
+        for result in results:
             self.count("say_again")
-            self.say(end)
+            self.say(result)
         if self._is_draining:
             self.say(wire.Drain(message.generation, 10 * S))
         self.after(message.heartbeat_ns, self._beat, message.generation)
         self._watch_lease(message.generation)
 
     def _beat(self, generation: int) -> None:
+        """Sends a heartbeat and schedules the next, or shuts down if a drain has finished."""
         if generation != self.generation or not self._is_registered or self._is_over():
             return
         if self._is_draining and not self.runs:
             self._leave()
             return
         sequence = self._lease.beat(self.host.clock.now_ns)
-        room_bytes = self.plan.memory_bytes
-        self.say(wire.Heartbeat(generation, sequence, self._running(), room_bytes, self.files.listed()))
+        free_bytes = self.plan.memory_bytes
+        self.say(wire.Heartbeat(generation, sequence, self._running(), free_bytes, self.files.listed()))
         self.after(self._heartbeat_ns, self._beat, generation)
 
     def _watch_lease(self, generation: int) -> None:
-        """Gives up the attempts when the lease is over, connected or not."""
+        """Polls the lease and aborts the attempts when it expires, even while disconnected."""
         if generation == self.generation and not self._is_over():
             self.after(max(0, self._lease.ends_ns - self.host.clock.now_ns) or S, self._watch_lease, generation)
 
     def _is_over(self) -> bool:
-        """Whether the lease was over, and is given up; a zombie may not notice."""
+        """Aborts the attempts if the lease has expired, and returns whether it did. A zombie may miss the expiry."""
         if self.host.clock.now_ns < self._lease.ends_ns or (self.plan.is_zombie and self.rng.random() < 0.7):
             return False
         self.count("lease_over")
@@ -310,16 +320,16 @@ class WorkerProcess:
         return True
 
     def _lose_lease(self) -> None:
-        """Gives up, and registers again, here or on another connection; the one that it leaves may stay open."""
+        """Aborts the attempts and registers again, on this connection or a new one. The old one may stay open."""
         self._give_up_attempts()
         self._is_registered = False
         end = self._end
-        drawn = self.rng.random()
-        if drawn < 0.6 or self.world.is_calm:
+        roll = self.rng.random()
+        if roll < 0.6 or self.world.is_calm:
             self.count("register_again")
             self.after(self.rng.randint(0, S), self._register_again, end)
             return
-        if drawn < 0.8:
+        if roll < 0.8:
             end.close()
         self._lose_connection("disconnected")
 
@@ -328,7 +338,7 @@ class WorkerProcess:
             self._register()
 
     def _give_up_attempts(self) -> None:
-        """Stops all attempts; a zombie goes on with some."""
+        """Drops the lease and stops all attempts, except for some that a zombie keeps running."""
         generation = self.generation
         self.generation = 0
         self._lease.give_up()
@@ -343,6 +353,7 @@ class WorkerProcess:
             self.after(self.rng.randint(1, 2 * S), self._beat_as_zombie, generation, self._end)
 
     def _beat_as_zombie(self, generation: int, end: End) -> None:
+        """Keeps sending heartbeats under an expired generation while any of its attempts still runs."""
         runs = [run for run in self._zombies if run.generation == generation]
         running = tuple([fields.RunningAttempt(run.attempt, 0) for run in runs])
         if running:
@@ -353,6 +364,7 @@ class WorkerProcess:
     # Attempts
 
     def _start(self, message: wire.StartAttempt) -> None:
+        """Starts an attempt, unless it is already running."""
         if message.attempt in self.runs:
             return
         self.files.take_keys(message.keys)
@@ -362,6 +374,7 @@ class WorkerProcess:
         self.context.tell("on_attempt_started", self, run)
 
     def _cancel(self, message: wire.CancelAttempt) -> None:
+        """Stops an attempt, removes its output, and confirms the cancellation unless a fault suppresses that."""
         run = self.runs.get(message.attempt)
         self._lease.drop(message.attempt)
         self.files.remove(str(message.attempt))
@@ -376,10 +389,10 @@ class WorkerProcess:
         failure = FailureClass.CANCELLED
         self.say(wire.AttemptFailed(message.attempt, message.generation, failure, "", message.reason.value))
 
-    # What its faults do
+    # Injected faults
 
     def _schedule_faults(self) -> None:
-        """Plans when the process dies, stalls, drops what it runs, or wants to leave."""
+        """Schedules the death, stalls, re-registrations and drain that the worker's plan enables."""
         if self.plan.dies_ns:
             self._after_about(self.plan.dies_ns, self._die)
         if self.plan.stalls_ns:
@@ -390,9 +403,11 @@ class WorkerProcess:
             self._after_about(6 * S, self.drain)
 
     def _after_about(self, mean_ns: int, fault: Callable[[], None]) -> None:
+        """Schedules a fault after a random delay with the given mean."""
         self.after(self.rng.randint(1, 2 * mean_ns), fault)
 
     def _die(self) -> None:
+        """Kills the process or its machine, or arranges a power failure during an upcoming disk operation."""
         if not self.plan.dies_with_machine or self.rng.random() < 0.5:
             self._node.die("die_process", self.rng.randint(0, 10 * S))
         elif self.rng.random() < 0.5:
@@ -410,7 +425,7 @@ class WorkerProcess:
         self.begin_anew()
 
     def stall(self, stall_ns: int) -> None:
-        """Does nothing for a while, and then what it would have done."""
+        """Pauses the process for ``stall_ns``. Callbacks that become due meanwhile run afterwards."""
         self.is_stalled = True
         self.woke_ns = self.world.clock.now_ns + stall_ns
         self.world.clock.at(self.woke_ns, self._wake)
@@ -419,7 +434,7 @@ class WorkerProcess:
         self.is_stalled = False
 
     def begin_anew(self) -> None:
-        """Drops all that it runs, and registers on the same connection; a zombie may close that, and take another."""
+        """Aborts all attempts and registers again on the same connection. A zombie may reconnect instead."""
         if self._is_registered and self._end.open:
             self.count("reregister")
             self._give_up_attempts()
@@ -431,13 +446,14 @@ class WorkerProcess:
                 self._register()
 
     def drain(self) -> None:
-        """Asks for no more work. It leaves when it has ended what it runs."""
+        """Asks the coordinator for no more work. The process exits once its attempts have ended."""
         if self._is_registered and not self._is_draining:
             self.count("drain")
             self._is_draining = True
             self.say(wire.Drain(self.generation, 10 * S))
 
     def _leave(self) -> None:
+        """Says goodbye to the coordinator and exits, after a drain."""
         self.count("goodbye")
         self.say(wire.Goodbye(self.generation, "drained"))
         self._end.close()

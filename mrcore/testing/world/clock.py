@@ -1,9 +1,8 @@
-"""Virtual time: a queue of events, and clocks of nodes that do not agree.
+"""Virtual time: the simulation's event queue, and the skewed clocks of its nodes.
 
-The world owns one :class:`Clock`; its ``now_ns`` is the truth, in nanoseconds. What happens at the
-same nanosecond happens in the order in which it was asked for. A node reads its own
-:class:`NodeClock`, which stands apart from the truth by an offset, runs too fast or too slow, and
-jumps, also backwards, as one that a time server corrects.
+The world has one :class:`Clock`, whose ``now_ns`` is the true time in nanoseconds. Events at the same nanosecond run in
+the order in which they were scheduled. Each node reads its own :class:`NodeClock`, which has an offset from the true
+time, drifts, and jumps forward or backward as if corrected by a time server.
 """
 
 from __future__ import annotations
@@ -20,18 +19,18 @@ if TYPE_CHECKING:
     from mrcore.testing.world.faults import ClockFaults
 
 EVENTS_MAX = 100_000_000
-"""Events of one ``run`` at most: minutes of ours, and far more than a story of ten thousand workers has."""
+"""The event limit of one ``run``: minutes of real time, and far more than a simulation of 10,000 workers needs."""
 
 _COMPACT_MIN = 1024  # a heap smaller than this is not worth rebuilding
 _MILLION = 1_000_000
 
 
 class LivelockError(AssertionError):
-    """More events happened than any story needs, and still more are due."""
+    """The simulation reached its event limit and still has events due."""
 
 
 class Timer:
-    """Something that will happen, unless it is cancelled."""
+    """A scheduled callback that can be cancelled."""
 
     __slots__ = ("_args", "_callback", "_clock", "time_ns")
 
@@ -43,11 +42,11 @@ class Timer:
 
     @property
     def pending(self) -> bool:
-        """Whether it neither happened nor was cancelled."""
+        """Whether the timer has neither fired nor been cancelled."""
         return self._callback is not None
 
     def cancel(self) -> None:
-        """Keeps it from happening; does nothing, if it has happened."""
+        """Cancels the timer. Does nothing if it has already fired."""
         if self._callback is not None:
             self._callback = None
             self._args = ()
@@ -55,10 +54,10 @@ class Timer:
 
 
 class Clock:
-    """The world's time, which moves from event to event.
+    """The simulation's true time and event queue. Time jumps from one event to the next.
 
     Args:
-        start_ns: the first instant.
+        start_ns: the initial time.
     """
 
     __slots__ = ("_cancelled", "_heap", "_sequence", "now_ns")
@@ -67,14 +66,14 @@ class Clock:
         self.now_ns = start_ns
         self._heap: list[tuple[int, int, Timer]] = []
         self._sequence = 0
-        self._cancelled = 0  # timers of the heap that are
+        self._cancelled = 0  # the number of cancelled timers that are still in the heap
 
     def __len__(self) -> int:
-        """Timers that are pending."""
+        """Returns the number of pending timers."""
         return len(self._heap) - self._cancelled
 
     def at(self, time_ns: int, callback: Callable[..., object], *args: Any) -> Timer:
-        """Lets ``callback(*args)`` happen at an instant; one that has passed is now, behind what now already holds."""
+        """Schedules ``callback(*args)`` at a time. A past time means now, after the events that are already due."""
         if time_ns < self.now_ns:
             time_ns = self.now_ns
         timer = Timer(self, time_ns, callback, args)
@@ -83,27 +82,27 @@ class Clock:
         return timer
 
     def after(self, delay_ns: int, callback: Callable[..., object], *args: Any) -> Timer:
-        """Lets ``callback(*args)`` happen ``delay_ns`` from now."""
+        """Schedules ``callback(*args)`` to run ``delay_ns`` from now."""
         return self.at(self.now_ns + delay_ns, callback, *args)
 
     def step(self) -> bool:
-        """Lets the next thing happen; False if nothing is pending."""
+        """Runs the next event. Returns False if none is pending."""
         return self.run(events_max=1, patient=True) == 1
 
     def run(self, until_ns: int | None = None, events_max: int = EVENTS_MAX, patient: bool = False) -> int:
-        """Lets everything happen up to and including an instant, at which the clock then stands; how many events.
+        """Runs all events up to and including ``until_ns``, advances the clock to it, and returns the event count.
 
         Args:
-            until_ns: the instant; None runs until nothing is pending and leaves the clock at the last event.
-            events_max: events at most.
-            patient: return after ``events_max`` events, where the clock then is.
+            until_ns: the time to stop at. None runs until nothing is pending, and leaves the clock at the last event.
+            events_max: the maximum number of events to run.
+            patient: whether to return at the event limit, with the clock at the last event, instead of raising.
 
         Raises:
-            LivelockError: ``events_max`` events happened and more are due, unless ``patient``.
+            LivelockError: more events are due after ``events_max``, and ``patient`` is false.
         """
         heap = self._heap
         pop = heapq.heappop
-        done = 0
+        event_count = 0
         while heap and (until_ns is None or heap[0][0] <= until_ns):
             timer = heap[0][2]
             callback = timer._callback
@@ -111,19 +110,23 @@ class Clock:
                 pop(heap)
                 self._cancelled -= 1
                 continue
-            if done == events_max:
+            if event_count == events_max:
                 if patient:
-                    return done
-                raise LivelockError(f"{done:,} events, and still more at {self.now_ns:,} ns")
+                    return event_count
+                raise LivelockError(
+                    f"the simulation may be livelocked: it ran {event_count:,} events, and more are due at "
+                    f"{self.now_ns:,} ns"
+                )
             self.now_ns = pop(heap)[0]
             timer._callback = None
-            done += 1
+            event_count += 1
             callback(*timer._args)
         if until_ns is not None and until_ns > self.now_ns:
             self.now_ns = until_ns
-        return done
+        return event_count
 
     def _forget_one(self) -> None:
+        """Counts a cancelled timer, and compacts a large heap once more than half of its timers are cancelled."""
         self._cancelled += 1
         if self._cancelled * 2 > len(self._heap) > _COMPACT_MIN:  # most are leases that were renewed
             self._heap[:] = [entry for entry in self._heap if entry[2].pending]  # in place: run() holds the list
@@ -132,12 +135,12 @@ class Clock:
 
 
 class NodeClock:
-    """The clock of one node, as it reads it. Never below zero.
+    """One node's local clock, which may be skewed, drift and jump. It never reads below zero.
 
     Args:
-        clock: the truth.
-        offset_ns: how far it stands ahead at first; below zero is behind.
-        drift_ppm: microseconds that it gains in a second of the truth; above -1,000,000.
+        clock: the true time.
+        offset_ns: how far the clock is ahead initially; negative if it is behind.
+        drift_ppm: the microseconds that it gains per true second; must be above -1,000,000.
     """
 
     __slots__ = ("_clock", "_drift_ppm", "_local_ns", "_since_ns", "_timer")
@@ -147,26 +150,26 @@ class NodeClock:
             raise ValueError(f"a clock that gains {drift_ppm} ppm does not run forward")
         self._clock = clock
         self._since_ns = clock.now_ns
-        self._local_ns = clock.now_ns + offset_ns  # what it read at _since_ns
+        self._local_ns = clock.now_ns + offset_ns  # the clock's reading at _since_ns
         self._drift_ppm = drift_ppm
         self._timer: Timer | None = None
 
     @property
     def now_ns(self) -> int:
-        """The time, as this node believes."""
+        """The current time on this node's clock."""
         elapsed = self._clock.now_ns - self._since_ns
         return max(0, self._local_ns + elapsed + elapsed * self._drift_ppm // _MILLION)
 
     def jump(self, delta_ns: int) -> None:
-        """Sets it forward, or back when below zero. Timers of :meth:`after` do not move."""
+        """Moves the clock forward, or back if ``delta_ns`` is negative. Timers of :meth:`after` are unaffected."""
         self._local_ns += delta_ns
 
     def after(self, delay_ns: int, callback: Callable[..., object], *args: Any) -> Timer:
-        """Lets something happen when this clock has run on by ``delay_ns``, jumps apart, as a monotonic timer does."""
+        """Schedules a callback after ``delay_ns`` on this clock. Like a monotonic timer, it ignores jumps."""
         return self._clock.after(-(-delay_ns * _MILLION // (_MILLION + self._drift_ppm)), callback, *args)
 
     def start_faults(self, faults: ClockFaults, rng: random.Random, coverage: Coverage) -> None:
-        """Sets it wrong, lets it drift, and lets it jump now and then, until :meth:`calm`.
+        """Gives the clock a random offset and drift, and makes it jump at random until :meth:`calm`.
 
         Counts clock.skew, clock.drift, clock.jump_forward and clock.jump_backward.
         """
@@ -181,7 +184,7 @@ class NodeClock:
             self._await_jump(faults, rng, coverage)
 
     def calm(self) -> None:
-        """Ends the jumps, and lets it run at the right speed from now on; its offset stays."""
+        """Stops the clock's jumps and drift. Its offset remains."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -199,6 +202,7 @@ class NodeClock:
         self._await_jump(faults, rng, coverage)
 
     def _set_drift(self, drift_ppm: int) -> None:
+        """Changes the drift from now on, without changing the clock's current reading."""
         elapsed = self._clock.now_ns - self._since_ns
         self._local_ns += elapsed + elapsed * self._drift_ppm // _MILLION
         self._since_ns = self._clock.now_ns

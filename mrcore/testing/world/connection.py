@@ -1,20 +1,18 @@
-"""Connections between two nodes, and the bytes on their way between them.
+"""Simulated TCP connections between two nodes.
 
-As of TCP, what a direction delivers is a prefix of what was sent into it, in pieces that are cut
-anywhere. Each direction is a :class:`_Pipe`, which holds the bytes that were sent and not yet
-delivered, and has at most one timer: its next delivery. Before each delivery the network draws a
-fault or none (:meth:`NetworkState.draw_fault`).
+As with TCP, each direction delivers a prefix of the bytes sent, split at arbitrary points. A direction is a
+:class:`_Pipe`, which buffers the bytes in flight and has at most one timer, for its next delivery. Before each delivery
+the network may inject a fault (:meth:`NetworkState.draw_fault`).
 
-How a side learns of the end::
+A side learns that the connection has ended for one of these reasons::
 
-    why            who says it
-    closed         the other side closed, or its process died, and everything that it had sent has arrived
-    reset          the connection broke, or the other side aborted, or its process died with unread bytes
-    refused        nobody listens there, or the network refused
-    timeout        a partition lies between, or the other side fell silent
+    closed         the peer closed or its process died, and everything that it sent has arrived
+    reset          the connection broke, the peer aborted, or its process died with unread bytes
+    refused        no node listens at the address, or the network refused the connection
+    timeout        a partition separates the nodes, or the peer stopped responding
 
-A side that closed or aborted hears nothing more. Until a side learns, it believes that the
-connection lives, and what it sends may go nowhere.
+A side that has closed or aborted receives nothing more. Until a side is notified, it considers the connection open, and
+the bytes that it sends may be lost.
 """
 
 from __future__ import annotations
@@ -29,24 +27,24 @@ if TYPE_CHECKING:
     from mrcore.testing.world.faults import NetworkFaults
 
 BUFFER_BYTES_MAX = 64 << 20
-"""Bytes on their way in one direction at most; a sender that runs so far ahead is cut off, as a time-out would."""
+"""The maximum bytes in flight in one direction. A sender that exceeds it is disconnected, as if by a timeout."""
 
 
 UNREAD = 0.2
-"""How often a process dies that has not read all that has come."""
+"""The probability that a dying process has unread bytes, so that its peer sees a reset instead of a close."""
 
 
 class Receiver(Protocol):
-    """A node as the receiver of its side of a connection. Its methods may send, close, connect and crash."""
+    """The callbacks for one side of a connection. They may send, close, connect and crash."""
 
     def on_connected(self, end: End) -> None:
-        """The other side is there. Only said to the side that connected."""
+        """Called on the initiating side once the connection is established."""
 
     def on_bytes(self, end: End, data: bytes) -> None:
-        """The next bytes, at least one."""
+        """Called with the next received bytes, which are never empty."""
 
     def on_closed(self, end: End, why: str) -> None:
-        """The connection is over. Said once, and last."""
+        """Called once when the connection has ended. No other call follows."""
 
 
 class NetworkState(Protocol):
@@ -58,30 +56,30 @@ class NetworkState(Protocol):
     coverage: Coverage
 
     def blocked(self, source: str, target: str) -> bool:
-        """Whether a partition keeps bytes from getting from one node to another."""
+        """Returns whether a partition blocks traffic from ``source`` to ``target``."""
 
     def draw_fault(self) -> str:
-        """The fault of the next delivery, or the empty word."""
+        """Returns a random fault for the next delivery, or an empty string for none."""
 
     def count_fault(self, end: End, fault: str) -> None:
-        """Counts a fault of bytes that this end sends."""
+        """Records a fault in the delivery of bytes that ``end`` sent."""
 
     def stall(self, pipe: _Pipe) -> None:
-        """Wakes the pipe when a partition has healed."""
+        """Registers a blocked pipe, to be woken when a partition heals."""
 
     def ended(self, end: End, why: str) -> None:
-        """Forgets a side that knows that the connection is over."""
+        """Unregisters an endpoint that has been closed."""
 
 
 class End:
     """One node's side of a connection.
 
     Attributes:
-        number: of the connection, the same on both sides.
-        node: whose side it is.
+        number: the connection's ID, which is the same on both sides.
+        node: the node that owns this side.
         peer: the node on the other side.
-        open: whether this side believes that the connection lives.
-        receiver: told what arrives.
+        open: whether this side considers the connection open.
+        receiver: the callbacks for incoming bytes and events.
     """
 
     __slots__ = ("_network", "_out", "node", "number", "open", "other", "peer", "receiver")
@@ -98,37 +96,38 @@ class End:
         self._out = _Pipe(network, self)
 
     def send(self, data: bytes) -> None:
-        """Sends bytes, whether or not the other side is there yet.
+        """Sends bytes, buffering them if the connection is not established yet.
 
         Raises:
-            BrokenPipeError: this side knows that the connection is over.
+            BrokenPipeError: this side is closed.
         """
         if not self.open:
-            raise BrokenPipeError(f"connection {self.number} of {self.node} with {self.peer} is over")
+            raise BrokenPipeError(f"cannot send: connection {self.number} from {self.node} to {self.peer} is closed")
         self._out.put(data)
 
     @property
     def unsent_bytes(self) -> int:
-        """Bytes sent that have not arrived, as far as the network holds them."""
+        """The number of sent bytes that are still in flight."""
         return len(self._out.buffer)
 
     def close(self) -> None:
-        """Ends it: what was sent still arrives, then the other side is told."""
+        """Closes the connection gracefully: the peer receives the bytes in flight, and is then notified."""
         self._leave("closed")
 
     def abort(self) -> None:
-        """Ends it: what has not arrived is dropped, then the other side is told."""
+        """Resets the connection: the bytes in flight are dropped, and the peer is notified."""
         self._out.buffer.clear()
         self._leave("reset")
 
     def _leave(self, why: str) -> None:
+        """Closes this side, and notifies the peer with the reason ``why`` after the bytes in flight."""
         if self.open:
             self.open = False
             self._network.ended(self, why)
             self._out.finish(why)
 
     def learn(self, why: str) -> None:
-        """Tells this side that the connection is over, unless it knows."""
+        """Marks this side as closed and notifies its receiver, unless it is already closed."""
         if self.open:
             self.open = False
             self._network.ended(self, why)
@@ -136,22 +135,22 @@ class End:
                 self.receiver.on_closed(self, why)
 
     def learn_later(self, why: str, delay_ns_max: int) -> None:
-        """Tells this side within a time."""
+        """Notifies this side that the connection has ended, after a random delay of up to ``delay_ns_max``."""
         network = self._network
         network.clock.after(network.rng.randint(0, delay_ns_max), self.learn, why)
 
     def established(self) -> None:
-        """Lets bytes flow from here: both sides are there."""
+        """Starts delivering this side's bytes, now that the connection is established."""
         self._out.held = False
         self._out.wake()
 
     def vanish(self, arrives: bool, silence_ns_max: int) -> None:
-        """Ends this side without a word: its node is gone.
+        """Closes this side because its node has crashed, without calling its receiver.
 
         Args:
-            arrives: whether what it had sent still arrives.
-            silence_ns_max: within this the other side is told, by nobody but its own patience; 0: the node's system
-                tells it behind the bytes. It closes the connection in order, unless the node had left bytes unread.
+            arrives: whether the bytes in flight are still delivered.
+            silence_ns_max: the maximum time until the peer times out. If 0, the node's operating system instead closes
+                the connection after the last byte, or resets it if the process left bytes unread.
         """
         self.open = False
         self.receiver = None
@@ -164,21 +163,21 @@ class End:
 
 
 class _Pipe:
-    """One direction: the bytes on their way, and how it ends."""
+    """One direction of a connection: the bytes in flight, and the pending close."""
 
     __slots__ = ("_cut_off", "_end", "_finish", "_network", "_timer", "buffer", "held")
 
     def __init__(self, network: NetworkState, end: End) -> None:
         self._network = network
-        self._end = end  # who sends
+        self._end = end  # the sending side
         self.buffer = bytearray()
-        self.held = True  # by a partition, or because the connection is not there yet
-        self._finish = ""  # what the receiver is told after the last byte
-        self._cut_off = False  # what is sent now goes nowhere
+        self.held = True  # paused by a partition, or until the connection is established
+        self._finish = ""  # reported to the receiver after the last byte; empty while open
+        self._cut_off = False  # whether newly sent bytes are dropped
         self._timer: Timer | None = None
 
     def put(self, data: bytes) -> None:
-        """Adds bytes behind those on their way."""
+        """Queues bytes for delivery, and breaks the connection if the buffer overflows."""
         if self._cut_off:
             return
         self.buffer += data
@@ -189,24 +188,24 @@ class _Pipe:
             self.wake()
 
     def finish(self, why: str) -> None:
-        """Tells the receiver that it is over, after the bytes on their way."""
+        """Closes the pipe. The receiver is notified with the reason ``why`` after the bytes in flight."""
         if not self._finish and not self._cut_off:
             self._finish = why
             self.wake()
 
     def cut_off(self) -> None:
-        """Drops what is on its way and all that follows; nobody is told."""
+        """Silently drops the bytes in flight and all bytes sent later."""
         self.buffer.clear()
         self._cut_off = True
         self._stop()
 
     def wake(self) -> None:
-        """Plans the next delivery, if there is something to deliver and nothing holds it."""
+        """Schedules the next delivery, if there is something to deliver and the pipe is not paused."""
         if self._timer is None and not self.held and (self.buffer or self._finish):
             faults = self._network.faults
             rng = self._network.rng
-            least = faults.delay_ns_min
-            delay_ns = least + int(rng.random() * (faults.delay_ns_max - least))
+            delay_ns_min = faults.delay_ns_min
+            delay_ns = delay_ns_min + int(rng.random() * (faults.delay_ns_max - delay_ns_min))
             self._timer = self._network.clock.after(delay_ns, self._deliver)
 
     def _stop(self) -> None:
@@ -214,11 +213,13 @@ class _Pipe:
             self._timer.cancel()
             self._timer = None
 
-    def _wait_long(self, delay_ns_max: int, calmly: bool = False) -> None:
+    def _wait_long(self, delay_ns_max: int, skip_faults: bool = False) -> None:
+        """Schedules the next delivery after a random delay of up to ``delay_ns_max``."""
         network = self._network
-        self._timer = network.clock.after(network.rng.randint(1, delay_ns_max), self._deliver, calmly)
+        self._timer = network.clock.after(network.rng.randint(1, delay_ns_max), self._deliver, skip_faults)
 
-    def _deliver(self, calmly: bool = False) -> None:
+    def _deliver(self, skip_faults: bool = False) -> None:
+        """Delivers the buffered bytes, unless a partition or a random fault delays, splits or drops them."""
         self._timer = None
         network = self._network
         end = self._end
@@ -226,7 +227,7 @@ class _Pipe:
             self.held = True
             network.stall(self)
             return
-        fault = "" if calmly else network.draw_fault()
+        fault = "" if skip_faults else network.draw_fault()
         size = len(self.buffer)
         if not fault or (fault == "cut" and size < 2):
             self._hand_over(size)
@@ -242,7 +243,7 @@ class _Pipe:
             self._break(fault)
 
     def _hand_over(self, size: int) -> None:
-        """Gives the receiver the first bytes, and the end if there is nothing more."""
+        """Passes the first ``size`` buffered bytes to the receiver, then a pending close if no bytes remain."""
         other = self._end.other
         if size:
             data = bytes(self.buffer) if size == len(self.buffer) else bytes(self.buffer[:size])
@@ -252,13 +253,13 @@ class _Pipe:
         if self.buffer or not self._finish:
             self.wake()
         else:
-            # it is over: nothing more comes
+            # The pipe is closed and drained.
             self._cut_off = True
             self.held = True
             other.learn(self._finish)
 
     def _break(self, fault: str) -> None:
-        """Breaks the connection. The kind of fault says what still arrives, and when each side learns of it."""
+        """Breaks the connection. The fault determines which bytes still arrive, and when each side is notified."""
         near = self._end
         far = self._end.other
         network = self._network

@@ -1,17 +1,16 @@
-"""Disks of simulated machines: files that lose what was not synced, and fail in all the ways of real ones.
+"""Simulated disks, which lose unsynced data and fail in the ways that real disks do.
 
-A :class:`SimulatedDisk` belongs to a machine. A process opens a directory of it, a
-:class:`SimulatedDirectory`, which is a ``Disk`` as ``mrcore.storage.journals.disk`` says, so the real journal
-runs on it. The promises are those of that module and no more. When a process dies, its directories
-are closed and nothing is lost. When power fails, :meth:`SimulatedDisk.crash` draws what is left; what
-was open is dead, and the machine goes on by opening its directories again.
+A :class:`SimulatedDisk` belongs to a machine. A process opens a :class:`SimulatedDirectory` on it, which implements
+``Disk`` from ``mrcore.storage.journals.disk``, so the real journal runs on it. It gives that module's guarantees and no
+more. When a process dies, its directories are closed and no data is lost. When power fails, :meth:`SimulatedDisk.crash`
+chooses at random which data survives. All open handles become invalid, and the machine must reopen its directories.
 
-Between two events of the world no time passes, so a story could not have power fail between a write
-and its sync. :meth:`SimulatedDisk.cut_power_after` brings that about: some operation is the last one,
-and raises :class:`PowerCutError` through whatever called it; the world catches it and calls ``crash``.
+Simulation events are atomic, so no event could cut the power between a write and its sync.
+:meth:`SimulatedDisk.cut_power_after` covers that case: a later operation raises :class:`PowerCutError` through its
+callers, and the simulation catches it and calls ``crash``.
 
-Faults are drawn from ``rng`` by a profile (:class:`faults.DiskFaults`) and counted as ``disk.KIND``,
-for the kinds in :data:`KINDS`.
+Faults are sampled from ``rng`` at the rates in :class:`faults.DiskFaults`, and counted as ``disk.KIND``, for the kinds
+in :data:`KINDS`.
 """
 
 from __future__ import annotations
@@ -35,25 +34,25 @@ KINDS = (
     "crash", "power_cut", "lost_write", "torn_write", "kept_write", "zero_block", "stale_block", "lost_entry",
     "kept_entry", "full", "sync_fails", "sync_directory_fails", "flip",
 )  # fmt: skip
-"""All that is counted, each as ``disk.KIND``."""
+"""The events that are counted for coverage, each as ``disk.KIND``."""
 
 STALE_BYTES_MAX = 1 << 16
-"""Bytes of the last removed file that may show up where a block did not reach the disk."""
+"""How many bytes of the last deleted file are kept, to reappear in blocks that were never written."""
 
 
 class PowerCutError(BaseException):
-    """Power fails inside an operation. No ``except Exception`` on the way sees it, as no code runs after a real one."""
+    """Power failed during a disk operation. It bypasses ``except Exception``, as no code runs after a real one."""
 
 
 class SimulatedDisk:
     """The disk of one machine.
 
     Args:
-        rng: of this disk alone.
+        rng: a random generator used only by this disk.
         coverage: counts the faults.
-        faults: how often they happen.
-        rots: whether a bit of the file at a path may flip; a story whose journal may rot has no happy end.
-        block_bytes: of what it writes whole; small ones make small files tear.
+        faults: the fault rates.
+        rots: returns whether bits may flip in the file at a path. A simulation cannot recover from a corrupt journal.
+        block_bytes: the possible sizes of an atomic write. Small sizes let even small files be torn.
     """
 
     def __init__(
@@ -70,21 +69,21 @@ class SimulatedDisk:
         self._faults = faults
         self._rots = rots
         self._names = Names()
-        self._stale = bytes(range(256))  # of whatever was on it before
+        self._stale = bytes(range(256))  # old disk contents, which unwritten blocks may expose
         self._locks: dict[str, SimulatedDirectory] = {}
         self._operations_left: int | None = None
-        self._boot = 0  # how often power failed: what was opened before is dead
+        self._boot = 0  # increases with each power failure, which invalidates open handles
 
     def directory(self, path: bytes) -> SimulatedDirectory:
-        """Opens a directory for a process; it is there without being made."""
+        """Opens a directory for a process. Directories exist without being created."""
         return SimulatedDirectory(self, path)
 
     def holds(self, path: str) -> bool:
-        """Whether there is a file at a path."""
+        """Returns whether a file exists at a path."""
         return path in self._names.live
 
     def crash(self) -> None:
-        """Lets power fail: some of what was not synced is left, open files are dead, and all locks are free."""
+        """Simulates a power failure: loses random unsynced changes, invalidates open files, and frees all locks."""
         self._operations_left = None
         self._boot += 1
         self._locks.clear()
@@ -94,17 +93,18 @@ class SimulatedDisk:
             self._count(*content.crash(self.rng, self._stale))
 
     def cut_power_after(self, operations: int) -> None:
-        """Lets power fail after so many more operations that change the disk: the next one does a part of its work."""
+        """Lets ``operations`` more modifying operations succeed, and cuts the power partway through the next."""
         self._operations_left = operations
 
     def calm(self) -> None:
-        """Ends the faults: draws no more, and does not cut power. What is damaged stays so."""
+        """Stops injecting faults and cancels a planned power failure. Existing damage remains."""
         self._faults = calm(self._faults)
         self._operations_left = None
 
-    # What directories and files ask
+    # Operations called by directories and files
 
     def _open(self, path: str) -> Content:
+        """Returns the content of the file at a path, creating the file if needed."""
         content = self._names.live.get(path)
         if content is None:
             self._change()
@@ -126,6 +126,7 @@ class SimulatedDisk:
         self._names.remove(path)
 
     def _sync_directory(self, directory: str) -> None:
+        """Makes a directory's entries durable, unless an I/O error or a power failure is injected."""
         self._change(self._names.sync, directory)
         if self.rng.random() < self._faults.sync_fails:
             self._count("sync_directory_fails")
@@ -133,6 +134,7 @@ class SimulatedDisk:
         self._names.sync(directory)
 
     def _read(self, path: str, content: Content, offset: int, size: int) -> bytes:
+        """Returns a range of a file, occasionally after permanently flipping one of its bits."""
         stop = min(offset + size, len(content.live))
         if self._faults.flip and offset < stop and self._rots(path) and self.rng.random() < self._faults.flip:
             content.flip(self.rng.randrange(8 * offset, 8 * stop))
@@ -140,14 +142,15 @@ class SimulatedDisk:
         return bytes(content.live[offset:stop])
 
     def _write(self, content: Content, offset: int, data: bytes) -> None:
-        room = len(data)
+        """Writes data at an offset. An injected full disk or power failure writes only a prefix."""
+        free_bytes = len(data)
         if self.rng.random() < self._faults.full:
-            room = self.rng.randrange(room + 1)
+            free_bytes = self.rng.randrange(free_bytes + 1)
         if self._operations_left == 0:
-            data = data[: self.rng.randint(0, room)]
+            data = data[: self.rng.randint(0, free_bytes)]
         self._change(self._put, content, offset, data)
-        self._put(content, offset, data[:room])
-        if room < len(data):
+        self._put(content, offset, data[:free_bytes])
+        if free_bytes < len(data):
             self._count("full")
             raise _error(errno.ENOSPC)
 
@@ -156,6 +159,7 @@ class SimulatedDisk:
         content.truncate(size)
 
     def _sync(self, content: Content) -> None:
+        """Makes a file durable, unless an I/O error or a power failure is injected."""
         self._change(content.sync)
         if self.rng.random() < self._faults.sync_fails:
             self._count("sync_fails")
@@ -168,6 +172,7 @@ class SimulatedDisk:
             content.write(offset, data)
 
     def _free(self, path: str) -> None:
+        """Saves the start of a file that is being deleted, so that it can reappear in unwritten blocks."""
         content = self._names.live.get(path)
         if content is not None:
             self._stale = bytes(content.live[:STALE_BYTES_MAX])
@@ -176,15 +181,15 @@ class SimulatedDisk:
         if path not in self._names.live:
             raise _error(errno.ENOENT)
 
-    def _change(self, part: Callable[..., None] | None = None, *args: object) -> None:
-        """Power fails here, perhaps: then ``part(*args)``, a part of the operation, is done or not."""
+    def _change(self, partial_effect: Callable[..., None] | None = None, *args: object) -> None:
+        """Raises PowerCutError if a power failure is due, after running ``partial_effect(*args)`` half of the time."""
         if self._operations_left is None:
             return
         self._operations_left -= 1
         if self._operations_left < 0:
-            if part is not None and self.rng.random() < 0.5:
-                part(*args)
-            self._boot += 1  # whoever cleans up on the way out harms nothing
+            if partial_effect is not None and self.rng.random() < 0.5:
+                partial_effect(*args)
+            self._boot += 1  # invalidate handles, so that cleanup code cannot change the disk
             self._count("power_cut")
             raise PowerCutError
 
@@ -197,8 +202,8 @@ class SimulatedDirectory:
     """A directory that a process has open.
 
     Args:
-        disk: where it is.
-        path: of the directory.
+        disk: the disk that holds the directory.
+        path: the directory's path.
     """
 
     def __init__(self, disk: SimulatedDisk, path: bytes) -> None:
@@ -209,47 +214,48 @@ class SimulatedDirectory:
 
     @property
     def path(self) -> bytes:
-        """The directory, for messages."""
+        """The directory's path, for error messages."""
         return self._path
 
     def lock(self) -> None:
-        """Holds the directory until ``close`` or the next crash.
+        """Locks the directory until ``close`` or the next crash.
 
         Raises:
-            BlockingIOError: another one holds it.
+            BlockingIOError: another handle holds the lock.
         """
         disk = self._alive()
         if disk._locks.setdefault(self._name, self) is not self:
             raise BlockingIOError(errno.EWOULDBLOCK, os.strerror(errno.EWOULDBLOCK))
 
     def names(self) -> list[str]:
-        """The names of the files, in order."""
+        """Returns the names of the files, sorted."""
         return self._alive()._names.inside(self._name)
 
     def open(self, name: str) -> SimulatedFile:
-        """The file of that name; a new and empty one if there is none."""
+        """Opens a file, creating it empty if it does not exist."""
         path = self._at(name)
         return SimulatedFile(self._alive(), path, self._disk._open(path))
 
     def rename(self, source: str, target: str) -> None:
-        """Gives a file another name, in place of the file that has it."""
+        """Renames a file, replacing any existing target."""
         self._alive()._rename(self._at(source), self._at(target))
 
     def unlink(self, name: str) -> None:
-        """Takes a name away; the space is free at once."""
+        """Deletes a file. Its space is freed immediately."""
         self._alive()._unlink(self._at(name))
 
     def sync_directory(self) -> None:
-        """Makes the names durable."""
+        """Makes the directory's entries durable."""
         self._alive()._sync_directory(self._name)
 
     def close(self) -> None:
-        """Lets the directory go; a second call does nothing."""
+        """Closes the directory and releases its lock. A second call does nothing."""
         if self._boot == self._disk._boot and self._disk._locks.get(self._name) is self:
             del self._disk._locks[self._name]
         self._boot = -1
 
     def _alive(self) -> SimulatedDisk:
+        """Returns the disk, or raises EBADF if this handle is closed or predates a power failure."""
         if self._boot != self._disk._boot:
             raise _error(errno.EBADF)
         return self._disk
@@ -268,43 +274,44 @@ class SimulatedFile:
         self._boot = disk._boot
 
     def size(self) -> int:
-        """Bytes in the file."""
+        """Returns the file's size in bytes."""
         self._alive()
         return len(self._content.live)
 
     def read(self, offset: int, size: int) -> bytes:
-        """That many bytes from there; fewer only where the file ends."""
+        """Returns ``size`` bytes from ``offset``, or fewer at the end of the file."""
         return self._alive()._read(self._path, self._content, offset, size)
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
         """Writes all of ``data``.
 
         Raises:
-            OSError: no space is left; the first of the bytes may be written.
+            OSError: the disk is full. A prefix of the data may have been written.
         """
         self._alive()._write(self._content, offset, bytes(data))
 
     def append(self, data: bytes | bytearray) -> None:
-        """Writes all of ``data`` behind what is there."""
+        """Writes all of ``data`` at the end of the file."""
         self.write(self.size(), data)
 
     def truncate(self, size: int) -> None:
-        """Cuts the file off."""
+        """Truncates the file to ``size`` bytes."""
         self._alive()._truncate(self._content, size)
 
     def sync(self) -> None:
         """Makes the bytes and the size durable.
 
         Raises:
-            OSError: the disk failed; what was written since the last sync may never become so.
+            OSError: the disk failed. Data written since the last sync may never become durable.
         """
         self._alive()._sync(self._content)
 
     def close(self) -> None:
-        """Closes the file; makes nothing durable."""
+        """Closes the file without syncing it."""
         self._boot = -1
 
     def _alive(self) -> SimulatedDisk:
+        """Returns the disk, or raises EBADF if this handle is closed or predates a power failure."""
         if self._boot != self._disk._boot:
             raise _error(errno.EBADF)
         return self._disk

@@ -1,11 +1,9 @@
-"""The bytes of a file on a simulated disk: as its node sees them, as they are on the disk, and the changes between.
+"""The content of a simulated file: its cached bytes, its durable bytes, and the unsynced changes between them.
 
-A write or truncation changes what the node sees at once, and the disk at the next sync. When power
-fails before, each block of the file is on the disk as it was at some moment since the last sync, and
-so is the size, each at a moment of its own: a write of many blocks is torn, the last block of a
-file that was appended to is there in an older state, and a file that has grown over blocks that are
-not there holds zeros, or what stood in the same place of a file that was removed. Within a block the
-bytes are of one moment, so those that were synced stay.
+A write or truncation is visible immediately, and reaches the disk at the next sync. If power fails before that, each
+block and the file size independently revert to some version since the last sync. So a write of several blocks can be
+torn, the last block of an appended file can be outdated, and a file that grew over unwritten blocks can contain zeros
+or data from a deleted file. Each block is written atomically, so synced bytes survive.
 """
 
 from __future__ import annotations
@@ -17,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 BLOCK_BYTES = (512, 4096)
-"""Bytes that a disk writes whole: sectors of old and new disks. Each crash draws one of them."""
+"""The sizes of an atomic write: the sector sizes of old and new disks. Each crash picks one at random."""
 
 
 class Settled(NamedTuple):
@@ -34,25 +32,25 @@ class _Change(NamedTuple):
     data: bytes | None
 
     def apply(self, block: bytearray, start: int) -> None:
-        """Changes one block, which stands at ``start`` in the file."""
-        at = self.offset - start
+        """Applies this change to the block that begins at file offset ``start``."""
+        block_offset = self.offset - start
         if self.data is None:
-            at = max(0, at)
-            block[at:] = bytes(len(block) - at)
+            block_offset = max(0, block_offset)
+            block[block_offset:] = bytes(len(block) - block_offset)
         else:
-            part = self.data[max(0, -at) : len(block) - at]
-            at = max(0, at)
-            block[at : at + len(part)] = part
+            part = self.data[max(0, -block_offset) : len(block) - block_offset]
+            block_offset = max(0, block_offset)
+            block[block_offset : block_offset + len(part)] = part
 
 
 class Content:
     """The bytes of one file.
 
     Args:
-        block_bytes: of what the disk writes whole; each crash draws one.
+        block_bytes: the possible sizes of an atomic write; each crash picks one.
 
     Attributes:
-        live: as the node sees them; not to be changed from outside.
+        live: the bytes that reads return, including unsynced changes. Callers must not modify them.
     """
 
     __slots__ = ("_block_bytes", "_changes", "_disk", "live")
@@ -65,21 +63,21 @@ class Content:
 
     @property
     def synced(self) -> bytes:
-        """The bytes that every crash leaves."""
+        """The durable bytes, without any unsynced changes."""
         return bytes(self._disk)
 
     def write(self, offset: int, data: bytes) -> None:
-        """Writes; a gap before ``offset`` is zeros."""
+        """Writes data at an offset, filling any gap before it with zeros."""
         _put(self.live, offset, data)
         self._changes.append(_Change(offset, data))
 
     def truncate(self, size: int) -> None:
-        """Makes it shorter, or longer by zeros."""
+        """Truncates the file, or extends it with zeros."""
         _resize(self.live, size)
         self._changes.append(_Change(size, None))
 
     def sync(self) -> None:
-        """Brings all changes to the disk."""
+        """Makes all changes durable."""
         for offset, data in self._changes:
             if data is None:
                 _resize(self._disk, offset)
@@ -88,10 +86,10 @@ class Content:
         self._changes.clear()
 
     def fail_sync(self, rng: random.Random, stale: bytes = b"") -> tuple[str, ...]:
-        """Brings a part of the changes to the disk; no later sync brings the rest, as the system calls the file clean.
+        """Simulates a failed sync, and returns the kinds of damage (see :meth:`settle`).
 
-        The node sees its changes still, or what is on the disk, as the system evicts them or not. The kinds of damage,
-        see :meth:`settle`.
+        Only some changes become durable. No later sync writes the rest, because the kernel marks the pages as clean.
+        Reads then see either the changes or the disk's content, depending on whether the pages are evicted.
         """
         self._disk, kinds = self.settle(rng, stale)
         self._changes.clear()
@@ -100,83 +98,85 @@ class Content:
         return kinds
 
     def crash(self, rng: random.Random, stale: bytes = b"") -> tuple[str, ...]:
-        """Power fails: what is on the disk is all there is. The kinds of damage, see :meth:`settle`."""
+        """Simulates a power failure, and returns the kinds of damage (see :meth:`settle`)."""
         self._disk, kinds = self.settle(rng, stale)
         self._changes.clear()
         self.live = bytearray(self._disk)
         return kinds
 
     def flip(self, bit: int) -> None:
-        """Flips a bit, at rest and as the node sees it."""
+        """Flips a bit in both the cached and the durable bytes."""
         for data in (self.live, self._disk):
             if bit // 8 < len(data):
                 data[bit // 8] ^= 1 << bit % 8
 
     def settle(self, rng: random.Random, stale: bytes = b"") -> Settled:
-        """Works out what would be on the disk if power failed now.
+        """Returns a random state that the file could have after a power failure now, and the kinds of damage.
 
-        The kinds are lost_write (no changed block is as it was last), torn_write (some are) or kept_write (all
-        are, though not synced), and zero_block or stale_block (the file has grown over a block that is not there).
+        The first kind is lost_write (no changed block has its latest version), torn_write (some do) or kept_write (all
+        do, although unsynced). zero_block or stale_block is added if the file grew over a block that was never written.
 
         Args:
-            rng: decides.
-            stale: of a file that was removed.
+            rng: chooses the changes that survive.
+            stale: data from a deleted file, which unwritten blocks may expose.
         """
         if not self._changes:
             return Settled(bytearray(self._disk), ())
-        width = rng.choice(self._block_bytes)
-        fate = rng.choice((0.0, 1.0, None, None))  # all of it is lost or kept, or each block has its own
-        hole = stale if rng.random() < 0.5 else b""
-        around = max(width, -(-len(hole) // width) * width)
+        block_size = rng.choice(self._block_bytes)
+        # 0.0: all changes are lost; 1.0: all survive; None: random per block.
+        survival = rng.choice((0.0, 1.0, None, None))
+        filler = stale if rng.random() < 0.5 else b""
+        filler_period = max(block_size, -(-len(filler) // block_size) * block_size)
         sizes = self._sizes()
-        size = _moment(sizes, rng, fate)
+        size = _moment(sizes, rng, survival)
         data = bytearray(self._disk)
         _resize(data, size)
-        kept = 0
-        lost = 0
+        kept_blocks = 0
+        lost_blocks = 0
         holes = 0
-        for index, changes in sorted(self._changed_blocks(width, max(sizes)).items()):
-            start = index * width
-            moment = _moment(range(len(changes) + 1), rng, fate)
+        for index, changes in sorted(self._changed_blocks(block_size, max(sizes)).items()):
+            start = index * block_size
+            applied_count = _moment(range(len(changes) + 1), rng, survival)
             if start >= size:
-                lost += start < sizes[-1]
+                lost_blocks += start < sizes[-1]
                 continue
-            kept += moment == len(changes)
-            lost += moment < len(changes)
-            block = self._disk[start : start + width].ljust(width, b"\0")
-            for change in changes[:moment]:
+            kept_blocks += applied_count == len(changes)
+            lost_blocks += applied_count < len(changes)
+            block = self._disk[start : start + block_size].ljust(block_size, b"\0")
+            for change in changes[:applied_count]:
                 change.apply(block, start)
-            if not moment and start >= len(self._disk):
+            if not applied_count and start >= len(self._disk):
                 holes += 1
-                at = start % around
-                block = bytearray(hole[at : at + width].ljust(width, b"\0"))
-            data[start : start + width] = block[: size - start]
-        kind = "torn_write" if kept and lost else "kept_write" if kept else "lost_write"
-        return Settled(data, (kind, "stale_block" if hole else "zero_block") if holes else (kind,))
+                filler_offset = start % filler_period
+                block = bytearray(filler[filler_offset : filler_offset + block_size].ljust(block_size, b"\0"))
+            data[start : start + block_size] = block[: size - start]
+        kind = "torn_write" if kept_blocks and lost_blocks else "kept_write" if kept_blocks else "lost_write"
+        return Settled(data, (kind, "stale_block" if filler else "zero_block") if holes else (kind,))
 
     def _sizes(self) -> list[int]:
-        """The size on the disk, and after each change."""
+        """Returns the durable file size, followed by the size after each unsynced change."""
         sizes = [len(self._disk)]
         for offset, data in self._changes:
             sizes.append(offset if data is None else max(sizes[-1], offset + len(data)))
         return sizes
 
-    def _changed_blocks(self, width: int, size_max: int) -> dict[int, list[_Change]]:
-        """The changes of each block that any of them touches."""
+    def _changed_blocks(self, block_size: int, size_max: int) -> dict[int, list[_Change]]:
+        """Returns the unsynced changes that affect each block, by block index."""
         blocks: dict[int, list[_Change]] = {}
         for change in self._changes:
             stop = size_max if change.data is None else change.offset + len(change.data)
-            for index in range(change.offset // width, -(-stop // width)):
+            for index in range(change.offset // block_size, -(-stop // block_size)):
                 blocks.setdefault(index, []).append(change)
         return blocks
 
 
-def _moment(states: Sequence[int], rng: random.Random, fate: float | None) -> int:
-    """The first state, the last one, or any."""
-    return rng.choice(states) if fate is None else states[-1] if fate else states[0]
+def _moment(versions: Sequence[int], rng: random.Random, survival: float | None) -> int:
+    """Returns the oldest version if ``survival`` is 0, the newest if it is 1, and a random one if it is None."""
+    return rng.choice(versions) if survival is None else versions[-1] if survival else versions[0]
 
 
 def _put(data: bytearray, offset: int, part: bytes) -> None:
+    """Writes ``part`` into ``data`` at an offset, filling any gap with zeros."""
     if offset > len(data):
         _resize(data, offset)
     data[offset : offset + len(part)] = part

@@ -1,8 +1,7 @@
-"""The names of files on a simulated disk: as its node sees them, as they are on the disk, and the changes between.
+"""The directory entries of a simulated disk: the visible ones, the durable ones, and the unsynced changes.
 
-A creation, renaming or removal is seen at once, and on the disk when its directory is synced. When
-power fails before, each of them is on the disk or not, in no order, but each as a whole: a rename
-never leaves both names or none.
+A creation, rename or removal is visible immediately, and becomes durable when its directory is synced. If power fails
+before that, each change independently survives or is lost, but atomically: a rename never leaves both names or neither.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class _Change(NamedTuple):
-    """A name is added for a file, or removed, or both at once."""
+    """The creation (``added``), removal (``removed``) or rename (both) of a file."""
 
     content: Content
     added: str
@@ -34,10 +33,10 @@ class _Change(NamedTuple):
 
 
 class Names:
-    """Files by path, which is directory, slash and name; directories are there without being made.
+    """Maps paths of the form ``directory/name`` to files. Directories exist without being created.
 
     Attributes:
-        live: what the node sees; not to be changed from outside.
+        live: the visible entries, including unsynced changes. Callers must not modify them.
     """
 
     __slots__ = ("_changes", "_disk", "live")
@@ -48,41 +47,41 @@ class Names:
         self._changes: list[_Change] = []
 
     def add(self, path: str, content: Content) -> None:
-        """Gives a file a path that is free."""
+        """Adds a file at an unused path."""
         self._change(_Change(content, path, ""))
 
     def remove(self, path: str) -> None:
-        """Takes a path away."""
+        """Removes the file at a path."""
         self._change(_Change(self.live[path], "", path))
 
     def rename(self, source: str, target: str) -> None:
-        """Gives a file another path, in place of the file that has it."""
+        """Renames a file, replacing any existing target."""
         self._change(_Change(self.live[source], target, source))
 
     def sync(self, directory: str) -> None:
-        """Brings the changes of a directory to the disk, and earlier changes of the same paths."""
-        needed: set[str] = set()
-        left: list[_Change] = []
-        done: list[_Change] = []
+        """Makes a directory's changes durable, together with earlier changes of the same paths."""
+        synced_paths: set[str] = set()
+        unsynced: list[_Change] = []
+        to_sync: list[_Change] = []
         for change in reversed(self._changes):
-            if change.touches(directory) or change.added in needed or change.removed in needed:
-                needed |= {path for path in (change.added, change.removed) if path}
-                done.append(change)
+            if change.touches(directory) or change.added in synced_paths or change.removed in synced_paths:
+                synced_paths |= {path for path in (change.added, change.removed) if path}
+                to_sync.append(change)
             else:
-                left.append(change)
-        for change in reversed(done):
+                unsynced.append(change)
+        for change in reversed(to_sync):
             change.apply(self._disk)
-        self._changes = left[::-1]
+        self._changes = unsynced[::-1]
 
     def crash(self, rng: random.Random) -> list[str]:
-        """Power fails. The kinds of damage: lost_entry or kept_entry for each change that was not synced."""
-        rate = rng.choice((0.0, 0.5, 1.0))
+        """Simulates a power failure, and returns ``lost_entry`` or ``kept_entry`` for each unsynced change."""
+        survival_chance = rng.choice((0.0, 0.5, 1.0))
         kinds = []
         for change in self._changes:
-            kept = rng.random() < rate
-            kinds.append("kept_entry" if kept else "lost_entry")
-            if kept:
-                # A file has one name: that of the last change that was kept, if one before it was not.
+            survives = rng.random() < survival_chance
+            kinds.append("kept_entry" if survives else "lost_entry")
+            if survives:
+                # A file keeps only the name from its last surviving change, even if an earlier rename was lost.
                 for path in [path for path, content in self._disk.items() if content is change.content]:
                     del self._disk[path]
                 change.apply(self._disk)
@@ -91,9 +90,10 @@ class Names:
         return kinds
 
     def inside(self, directory: str) -> list[str]:
-        """The names in a directory, in order."""
+        """Returns the names of the files in a directory, sorted."""
         return sorted(posixpath.basename(path) for path in self.live if posixpath.dirname(path) == directory)
 
     def _change(self, change: _Change) -> None:
+        """Makes a change visible, and queues it for the next sync."""
         change.apply(self.live)
         self._changes.append(change)

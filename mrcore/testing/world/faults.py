@@ -1,9 +1,9 @@
-"""Profiles of faults: the rates at which clocks, the network and disks fail.
+"""Fault profiles: the rates at which simulated clocks, networks and disks fail.
 
-A rate is a chance between 0 and 1 each time that the thing could happen; an interval is a mean time
-between two of them, and 0 is never. The defaults are a bad day, on which every kind is reached within
-some seeds. :meth:`Faults.swarm` switches kinds off for one seed: a story in which everything breaks
-at once never gets far enough for the rarer ones (swarm testing: Groce and others, ISSTA 2012).
+A rate is the probability of a fault per operation. An interval is the mean time between faults, and 0 means never. The
+defaults are high enough that every kind occurs within a few seeds. :meth:`Faults.swarm` disables random kinds for each
+seed, because a simulation in which everything fails at once never gets far enough to reach the rarer faults (swarm
+testing: Groce and others, ISSTA 2012).
 """
 
 from __future__ import annotations
@@ -23,25 +23,25 @@ class ClockFaults:
     """The errors of a node's clock."""
 
     offset_ns_max: int = 2 * _S
-    """It is wrong by so much at most when it starts, either way."""
+    """The maximum initial offset, in either direction."""
     drift_ppm_max: int = 500
-    """It gains or loses so many microseconds a second at most; quartz is within 100."""
+    """The maximum drift in microseconds per second. Real quartz clocks stay within 100."""
     jump_interval_ns: int = 60 * _S
     jump_ns_max: int = 30 * _S
-    """A jump's size, forward or backward."""
+    """The maximum size of a jump, forward or backward."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class NetworkFaults:
-    """The faults of connections. Rates are for each delivery of some bytes, ``refuse`` for each connect."""
+    """The faults of connections. Rates are per delivery, except that ``refuse`` is per connection attempt."""
 
     delay_ns_min: int = 50_000
     delay_ns_max: int = 500_000
-    """The time that bytes take on a good network; not a fault."""
+    """The range of normal latency, which is not a fault."""
     refuse: float = 0.02
-    """The connection does not come about."""
+    """The connection attempt is refused."""
     cut: float = 0.2
-    """Only the first of the bytes arrive now, cut anywhere."""
+    """Only a random prefix of the bytes is delivered now."""
     slow: float = 0.05
     """The bytes take up to ``slow_ns_max``."""
     slow_ns_max: int = 200 * _MS
@@ -49,18 +49,18 @@ class NetworkFaults:
     """Nothing moves in this direction for up to ``clog_ns_max``."""
     clog_ns_max: int = 5 * _S
     break_lost: float = 0.002
-    """The connection breaks, and what was on its way is gone."""
+    """The connection breaks, and the bytes in flight are lost."""
     break_delivered: float = 0.002
-    """The connection breaks after what was on its way in this direction has arrived; the sender cannot know."""
+    """The connection breaks after this direction's bytes have arrived, which the sender cannot know."""
     half_open: float = 0.002
-    """The connection breaks, what was on its way is gone, and one side learns of it up to ``silence_ns_max`` later."""
+    """The connection breaks and loses the bytes in flight; one side notices up to ``silence_ns_max`` later."""
     late: float = 0.002
     """The sender learns of a break now; its bytes, then the break, reach the receiver up to ``late_ns_max`` later."""
     silence_ns_max: int = 60 * _S
     late_ns_max: int = 10 * _S
     partition_interval_ns: int = 60 * _S
     partition_ns_max: int = 20 * _S
-    """A partition ends after so long at most."""
+    """The maximum duration of a partition."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -68,11 +68,11 @@ class DiskFaults:
     """The faults of a disk."""
 
     full: float = 0.001
-    """A write finds no space; a part of it is written."""
+    """A write runs out of space after writing a prefix of its data."""
     sync_fails: float = 0.001
-    """A sync fails, and what it should have written may be gone, though it looks to be there."""
+    """A sync fails, and its data may be lost although reads still return it."""
     flip: float = 0.0005
-    """A read finds that a bit has flipped in what is on the disk."""
+    """A read finds a flipped bit in the stored data."""
 
 
 Profile = TypeVar("Profile", ClockFaults, NetworkFaults, DiskFaults)
@@ -92,18 +92,18 @@ SWITCHES: dict[type, tuple[str, ...]] = {
     ),
     DiskFaults: ("full", "sync_fails", "flip"),
 }
-"""The fields that are 0 when their kind of fault is off; the others say how bad it is."""
+"""The fields that disable a kind of fault when set to 0. The other fields set the severity."""
 
 
 def calm(profile: Profile) -> Profile:
-    """The profile with every kind switched off."""
+    """Returns a copy of a profile with all faults disabled."""
     return dataclasses.replace(profile, **dict.fromkeys(SWITCHES[type(profile)], 0))
 
 
 def some(profile: Profile, rng: random.Random) -> Profile:
-    """The profile with each kind switched off by the toss of a coin."""
-    off = [name for name in SWITCHES[type(profile)] if rng.random() < 0.5]
-    return dataclasses.replace(profile, **dict.fromkeys(off, 0))
+    """Returns a copy of a profile in which each kind of fault is disabled with probability 1/2."""
+    disabled = [name for name in SWITCHES[type(profile)] if rng.random() < 0.5]
+    return dataclasses.replace(profile, **dict.fromkeys(disabled, 0))
 
 
 CALM_NETWORK = calm(NetworkFaults())
@@ -112,16 +112,16 @@ CALM_DISK = calm(DiskFaults())
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Faults:
-    """The profile of one story."""
+    """The clock, network and disk faults of one simulation."""
 
     clock: ClockFaults = ClockFaults()
     network: NetworkFaults = NetworkFaults()
     disk: DiskFaults = DiskFaults()
 
     def swarm(self, rng: random.Random) -> Faults:
-        """The profile of one seed: each kind is in it or not."""
+        """Returns a copy in which each kind of fault is disabled with probability 1/2 (swarm testing)."""
         return Faults(some(self.clock, rng), some(self.network, rng), some(self.disk, rng))
 
 
 CALM = Faults(calm(ClockFaults()), CALM_NETWORK, CALM_DISK)
-"""Nothing goes wrong."""
+"""The profile without any faults."""

@@ -12,28 +12,28 @@ if TYPE_CHECKING:
     from mrcore.testing.world.world import World
 
 PAUSE_NS_MAX = 10_000_000_000
-"""A machine is without power for so long at most."""
+"""The maximum duration of a power outage."""
 
 AGE_NS = 100_000_000_000
-"""A machine has run for so long when the story begins, so that its clock does not stand at zero."""
+"""A machine's uptime when the simulation starts, so that its clock is not stuck at zero."""
 
 
 class Resident(Protocol):
     """A node that runs on a host."""
 
     def die(self, kind: str, pause_ns: int) -> None:
-        """The node's process ends, by a cause of this kind, and another one starts after a pause."""
+        """Kills the node's process with the cause ``kind``, and restarts it after a pause."""
 
 
 class Host:
-    """A machine.
+    """A simulated machine.
 
     Attributes:
-        name: of the host.
-        disk: one for all nodes, each of which has a directory.
-        clock: one for all nodes; it drifts.
-        is_up: whether it has power, so that processes may start.
-        residents: the nodes that run on it.
+        name: the host's name.
+        disk: the disk that its nodes share, each with its own directory.
+        clock: the drifting clock that its nodes share.
+        is_up: whether the machine has power, so that processes may start.
+        residents: the nodes that run on the machine.
     """
 
     def __init__(self, world: World, name: str) -> None:
@@ -45,7 +45,7 @@ class Host:
         self.residents: list[Resident] = []
 
     def write(self, directory: str, name: str, data: bytes) -> None:
-        """Writes a file durably, unless power fails meanwhile: then the caller's node is dead when this returns.
+        """Writes a file durably. If power fails during the write, the caller's node is dead when this returns.
 
         Raises:
             OSError: the file is not durable.
@@ -64,10 +64,10 @@ class Host:
             self.lose_power()
 
     def lose_power(self, kind: str = "power_cut") -> None:
-        """Ends all processes of the host, and what was not synced; they start again when power is back.
+        """Kills all of the host's processes and crashes its disk. The processes restart when power returns.
 
         Args:
-            kind: the cause that the nodes are told.
+            kind: the cause of death that is reported to the nodes.
         """
         pause_ns = self._world.rng.randint(1, PAUSE_NS_MAX)
         self.is_up = False
@@ -82,21 +82,21 @@ class Host:
 
 
 def write_durably(disk: SimulatedDisk, directory: str, name: str, data: bytes) -> None:
-    """Writes a file and its name.
+    """Writes a file, and syncs both the file and its directory.
 
     Raises:
-        OSError: it is not durable.
-        PowerCutError: power failed meanwhile.
+        OSError: the disk failed, so the file is not durable.
+        PowerCutError: power failed during the write.
     """
-    opened = disk.directory(directory.encode())
-    file = opened.open(name)
+    directory_handle = disk.directory(directory.encode())
+    file = directory_handle.open(name)
     file.write(0, data)
     file.sync()
-    opened.sync_directory()
+    directory_handle.sync_directory()
 
 
 def read_file(disk: SimulatedDisk, directory: str, name: str, size_max: int) -> bytes | None:
-    """The first bytes of a file; None if there is no such file."""
+    """Returns the first ``size_max`` bytes of a file, or None if it does not exist."""
     if not disk.holds(f"{directory}/{name}"):
         return None
     return disk.directory(directory.encode()).open(name).read(0, size_max)
