@@ -150,7 +150,12 @@ class Content:
                 filler_offset = start % filler_period
                 block = bytearray(filler[filler_offset : filler_offset + block_size].ljust(block_size, b"\0"))
             data[start : start + block_size] = block[: size - start]
-        kind = "torn_write" if kept_blocks and lost_blocks else "kept_write" if kept_blocks else "lost_write"
+        if not kept_blocks:
+            kind = "lost_write"
+        elif lost_blocks:
+            kind = "torn_write"
+        else:
+            kind = "kept_write"
         return Settled(data, (kind, "stale_block" if filler else "zero_block") if holes else (kind,))
 
     def _sizes(self) -> list[int]:
@@ -172,7 +177,9 @@ class Content:
 
 def _moment(versions: Sequence[int], rng: random.Random, survival: float | None) -> int:
     """Returns the oldest version if ``survival`` is 0, the newest if it is 1, and a random one if it is None."""
-    return rng.choice(versions) if survival is None else versions[-1] if survival else versions[0]
+    if survival is None:
+        return rng.choice(versions)
+    return versions[-1] if survival else versions[0]
 
 
 def _put(data: bytearray, offset: int, part: bytes) -> None:
