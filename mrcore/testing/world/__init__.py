@@ -1,7 +1,11 @@
-"""A seeded world for nodes of any protocol: a virtual clock, a network, disks, and the faults that they suffer.
+"""A deterministic environment for simulating any protocol: virtual time, a network, disks, and injected faults.
 
-Nothing here reads a clock, starts a thread or touches a file, and nothing here knows what the nodes do.
-Randomness is an injected ``random.Random``, one for each part; the same seed gives the same trace in every process.
-Faults are profiles of rates (:mod:`faults`), and each that happens is counted by its name (:mod:`coverage`).
-:class:`world.World` puts the parts together.
+Nothing here reads a real clock, starts a thread or touches a file. Unlike :mod:`mrcore.testing.stories`, it is
+independent of what the nodes do. Each component gets its own seeded ``random.Random``, so a seed gives the same trace
+in every process. Start with :class:`world.World`, which assembles the components:
+
+- Time: ``clock``.
+- Network: ``network`` and ``connection``.
+- Machines: ``host``, and ``disk`` with ``disk_blocks`` (file contents) and ``disk_names`` (directory entries).
+- Faults and reporting: ``faults`` (rates), ``coverage`` (event counters) and ``trace`` (the event log).
 """

@@ -1,12 +1,11 @@
-"""A network of nodes: their connections, and the faults and partitions between them.
+"""A simulated network: connections between named nodes, with injected faults and partitions.
 
-Nodes have names. One listens, another connects, and each holds an end of the connection
-(:mod:`connection`). A message that is lost, doubled or overtaken by a later one is a message of a connection that
-broke, sent again on a new one while the old one still delivers, which the faults ``late`` and ``half_open`` and every
-partition bring about.
+One node listens, another connects, and each holds one end of the connection (:mod:`connection`). As with TCP, messages
+are lost, duplicated or reordered only across connections: a node resends on a new connection while the broken one is
+still delivering. The faults ``late`` and ``half_open``, and any partition, can cause this.
 
-Faults are drawn from ``rng`` by a profile (:class:`faults.NetworkFaults`) and counted as
-``network.KIND``, for the kinds in :data:`KINDS`.
+Faults are sampled from ``rng`` at the rates in :class:`faults.NetworkFaults`, and counted as ``network.KIND``, for the
+kinds in :data:`KINDS`.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ if TYPE_CHECKING:
     from mrcore.testing.world.trace import Trace
 
 DELIVERY_KINDS = ("cut", "slow", "clog", "break_lost", "break_delivered", "half_open", "late")
-"""The faults of deliveries, by the names of their rates."""
+"""The faults that can affect a delivery, named after their rate fields in ``NetworkFaults``."""
 
 KINDS = (
     *DELIVERY_KINDS,
@@ -42,36 +41,36 @@ KINDS = (
     "crash",
     "crash_silent",
 )
-"""All that is counted, each as ``network.KIND``. The last six are not drawn, but follow from calls."""
+"""The events counted for coverage, each as ``network.KIND``. The last six result from calls, not from sampling."""
 
 CONNECT_TIMEOUT_NS = 5_000_000_000
-"""After this a side gives up to connect across a partition."""
+"""The time after which a connection attempt across a partition fails."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True, eq=False)
 class Partition:
-    """Keeps bytes from getting from one side to the other, and, if ``both_ways``, back."""
+    """A network partition that blocks traffic from ``side`` to ``other_side``, and back if ``both_ways``."""
 
     side: frozenset[str]
     other_side: frozenset[str]
     both_ways: bool
 
     def blocks(self, source: str, target: str) -> bool:
-        """Whether bytes from one node do not reach another."""
+        """Returns whether this partition blocks traffic from ``source`` to ``target``."""
         return (source in self.side and target in self.other_side) or (
             self.both_ways and source in self.other_side and target in self.side
         )
 
 
 class Network:
-    """All connections of a world.
+    """All connections and partitions of a simulated world.
 
     Args:
-        clock: when things happen.
-        rng: of the network alone.
+        clock: the simulation's clock.
+        rng: a random generator used only by the network.
         coverage: counts the faults.
-        faults: how often they happen; from the start, but partitions only from :meth:`start_faults` on.
-        trace: hears of connections, breaks and partitions, not of each delivery.
+        faults: the fault rates. They apply immediately, except that partitions begin with :meth:`start_faults`.
+        trace: records connections, breaks and partitions, but not each delivery.
     """
 
     def __init__(
@@ -89,7 +88,7 @@ class Network:
         self._trace = trace
         self._connections = 0
         self._listeners: dict[str, Callable[[End], Receiver]] = {}
-        self._ends: dict[str, dict[int, End]] = {}  # by node, those that believe to be open
+        self._ends: dict[str, dict[int, End]] = {}  # the open endpoints, by node and connection ID
         self._partitions: list[Partition] = []
         self._stalled: dict[_Pipe, None] = {}
         self._timer: Timer | None = None
@@ -97,12 +96,12 @@ class Network:
         self._add_rates()
 
     def listen(self, node: str, accept: Callable[[End], Receiver]) -> None:
-        """Lets a node take connections: ``accept`` is given its end of one and returns the receiver."""
+        """Makes a node accept connections. ``accept`` is called with each new endpoint and returns its receiver."""
         self._ends.setdefault(node, {})
         self._listeners[node] = accept
 
     def connect(self, node: str, peer: str, receiver: Receiver) -> End:
-        """Connects a node to another one. It may send at once, and is told whether the connection came about."""
+        """Starts connecting to a peer, and returns an endpoint that can send at once. The receiver gets the outcome."""
         self._connections += 1
         near = End(self, self._connections, node, peer)
         far = End(self, self._connections, peer, node)
@@ -114,12 +113,12 @@ class Network:
         return near
 
     def crash(self, node: str, silent: bool = False) -> None:
-        """Ends all connections of a node, and lets it listen no more.
+        """Ends all connections of a crashed node, and stops it listening.
 
         Args:
-            node: which.
-            silent: its machine died too: others learn after up to ``silence_ns_max``, and what was on its way may be
-                lost. Otherwise its system closes the connections behind the bytes.
+            node: the name of the node.
+            silent: whether its machine died too. Peers then notice only after up to ``silence_ns_max``, and bytes in
+                flight may be lost. Otherwise the operating system closes each connection after the last byte.
         """
         self._count(node, "crash_silent" if silent else "crash")
         self._listeners.pop(node, None)
@@ -130,14 +129,14 @@ class Network:
             end.vanish(arrives, self.faults.silence_ns_max if silent else 0)
 
     def partition(self, sources: Sequence[str], targets: Sequence[str], both_ways: bool = True) -> Partition:
-        """Keeps bytes from getting from one group to the other until :meth:`heal`. Partitions may overlap."""
-        made = Partition(frozenset(sources), frozenset(targets), both_ways)
-        self._partitions.append(made)
+        """Creates and returns a partition between two groups, until :meth:`heal`. Partitions may overlap."""
+        partition = Partition(frozenset(sources), frozenset(targets), both_ways)
+        self._partitions.append(partition)
         self._count(",".join(sources), "partition" if both_ways else "partition_one_way", ",".join(targets))
-        return made
+        return partition
 
     def heal(self, partition: Partition) -> None:
-        """Ends a partition, if it has not ended, and delivers what it held up, unless another one does."""
+        """Removes a partition if it is still active, and resumes the deliveries that no other partition blocks."""
         if partition not in self._partitions:
             return
         self._partitions.remove(partition)
@@ -146,15 +145,15 @@ class Network:
         self._stalled = {}
         for pipe in stalled:
             pipe.held = False
-            pipe.wake()  # and stalls again if another partition holds it
+            pipe.wake()  # stalls again if another partition blocks it
 
     def start_faults(self) -> None:
-        """Lets partitions come and go from now on, drawn among the nodes that listened or connected."""
+        """Starts creating and healing random partitions among the nodes that have listened or connected."""
         if self.faults.partition_interval_ns and self._timer is None:
             self._timer = self.clock.after(self.rng.randint(1, 2 * self.faults.partition_interval_ns), self._divide)
 
     def calm(self) -> None:
-        """Ends the faults: draws no more, and heals partitions. What is broken stays so; nodes may learn of it late."""
+        """Stops injecting faults and heals all partitions. Broken connections stay broken, even if unnoticed yet."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -163,42 +162,43 @@ class Network:
         for partition in list(self._partitions):
             self.heal(partition)
 
-    # What connections ask (connection.NetworkState)
+    # Called by connections (connection.NetworkState)
 
     def blocked(self, source: str, target: str) -> bool:
-        """Whether a partition keeps bytes from getting from one node to another."""
+        """Returns whether any partition blocks traffic from ``source`` to ``target``."""
         for partition in self._partitions:  # noqa: SIM110 - called for each delivery, and this is half the cost
             if partition.blocks(source, target):
                 return True
         return False
 
     def draw_fault(self) -> str:
-        """Draws the fault of the next delivery, or the empty word."""
-        drawn = self.rng.random()
-        for below, kind in self._rates:
-            if drawn < below:
+        """Returns a random fault for the next delivery, or an empty string for none."""
+        roll = self.rng.random()
+        for threshold, kind in self._rates:
+            if roll < threshold:
                 return kind
         return ""
 
     def count_fault(self, end: End, fault: str) -> None:
         """Counts the fault of a delivery."""
-        if fault in ("cut", "slow"):  # frequent, and nothing to read about
+        if fault in ("cut", "slow"):  # too frequent and uninformative to trace
             self.coverage.add(f"network.{fault}")
         else:
             self._count(end.node, fault, end.peer, end.number)
 
     def stall(self, pipe: _Pipe) -> None:
-        """Wakes the pipe when a partition has healed."""
+        """Registers a blocked pipe, to be woken when a partition heals."""
         self._stalled[pipe] = None
 
     def ended(self, end: End, why: str) -> None:
-        """Forgets a side."""
+        """Unregisters a closed endpoint, and traces the reason."""
         if self._ends.get(end.node, {}).pop(end.number, None) is not None:
             self._say(end.node, why, end.peer, end.number)
 
-    # How connections and partitions come about
+    # Creating connections and partitions
 
     def _establish(self, near: End) -> None:
+        """Completes a connection attempt, or fails it because of a partition, a missing listener or a fault."""
         far = near.other
         if not near.open or not far.open:
             return
@@ -221,30 +221,33 @@ class Network:
                 near.receiver.on_connected(near)
 
     def _divide(self) -> None:
+        """Splits the nodes into two random groups for a random time, and schedules the next partition."""
         nodes = list(self._ends)
         rng = self.rng
         self._timer = None
         if len(nodes) > 1:
             rng.shuffle(nodes)
-            size = 1 if rng.random() < 0.5 else rng.randrange(1, len(nodes))  # one node cut off is a story of its own
-            made = self.partition(nodes[:size], nodes[size:], rng.random() < 0.5)
-            self.clock.after(rng.randint(1, self.faults.partition_ns_max), self.heal, made)
+            # Isolating a single node is an important special case.
+            size = 1 if rng.random() < 0.5 else rng.randrange(1, len(nodes))
+            partition = self.partition(nodes[:size], nodes[size:], rng.random() < 0.5)
+            self.clock.after(rng.randint(1, self.faults.partition_ns_max), self.heal, partition)
         self.start_faults()
 
     def _delay_ns(self) -> int:
         return self.rng.randint(self.faults.delay_ns_min, self.faults.delay_ns_max)
 
     def _add_rates(self) -> None:
-        """Adds up the rates, so that one draw decides."""
+        """Computes the cumulative fault rates, so that a single random number selects a delivery's fault."""
         self._rates.clear()
-        below = 0.0
+        threshold = 0.0
         for kind in DELIVERY_KINDS:
             rate = getattr(self.faults, kind)
-            below += rate
+            threshold += rate
             if rate:
-                self._rates.append((below, kind))
+                self._rates.append((threshold, kind))
 
     def _count(self, node: str, kind: str, *words: str | int) -> None:
+        """Counts a network event for coverage, and adds it to the trace."""
         self.coverage.add(f"network.{kind}")
         self._say(node, kind, *words)
 

@@ -1,11 +1,10 @@
-"""The trace of a story: a line for each thing that happened, and a digest that tells two stories apart.
+"""The trace of a simulation: one line per event, and a digest that identifies the whole run.
 
-A line is a time, a node and what the node did. Lines are collected as they come and made into
-text some thousand at a time; the text goes into a running SHA-256 and is then forgotten, but for
-the last lines, which a failure report shows. So a trace that nobody reads costs a tuple a line, and
-the formatting in bulk: 2 µs together, where a line has five words.
+A line has a time, a node and a description. Lines are buffered as tuples and formatted a few thousand at a time. The
+text is fed to a running SHA-256 and then discarded, except for the last lines, which a failure report shows. So an
+unread trace costs one tuple per line plus the bulk formatting: 2 µs in total for a line of five words.
 
-Two runs are the same story if and only if their digests and numbers of lines are equal.
+Two runs are identical if and only if their digests and line counts are equal.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 KEPT_MAX = 1000
-"""Lines that are kept unless told otherwise: what one reads of a failure before asking for all."""
+"""The default number of recent lines to keep, enough for a first look at a failure."""
 
 _BATCH = 4096
 _SECOND_NS = 1_000_000_000
@@ -27,11 +26,11 @@ Word = str | int | bytes
 
 
 class Trace:
-    """The lines of one world.
+    """The event log of one simulation.
 
     Args:
-        kept_max: lines kept for :meth:`text`; None keeps all.
-        write: is given the text of all lines, some thousand at a time and the rest by :meth:`flush`.
+        kept_max: the number of recent lines to keep for :meth:`text`; None keeps all.
+        write: called with the text of all lines, in batches of a few thousand and on :meth:`flush`.
     """
 
     __slots__ = ("_digest", "_done", "_kept", "_pending", "_write")
@@ -44,17 +43,17 @@ class Trace:
         self._write = write
 
     def add(self, time_ns: int, node: str, *words: Word) -> None:
-        """Adds a line: the time, the node and what it did, in words that are put together later."""
+        """Adds a line for an event at a node. The words are joined later, in bulk."""
         self._pending.append((time_ns, node, words))
         if len(self._pending) >= _BATCH:
             self.flush()
 
     def __len__(self) -> int:
-        """Lines so far, kept or not."""
+        """Returns the number of lines added so far, including those that were not kept."""
         return self._done + len(self._pending)
 
     def flush(self) -> None:
-        """Makes text of all lines so far."""
+        """Formats the buffered lines, adds them to the digest, and passes them to ``write``."""
         lines = [_line(*entry) for entry in self._pending]
         self._pending.clear()
         self._done += len(lines)
@@ -65,24 +64,24 @@ class Trace:
             self._write(text)
 
     def digest(self) -> str:
-        """SHA-256 of the text of all lines so far, in hexadecimal."""
+        """Returns the SHA-256 of all lines so far, in hexadecimal."""
         self.flush()
         return self._digest.hexdigest()
 
     def text(self) -> str:
-        """The kept lines; a first line says how many were not."""
+        """Returns the kept lines, preceded by the number of omitted lines if there are any."""
         self.flush()
         dropped = self._done - len(self._kept)
         return "".join(([f"... {dropped:,} lines before\n"] if dropped > 0 else []) + list(self._kept))
 
 
 def _line(time_ns: int, node: str, words: tuple[Word, ...]) -> str:
-    """Seconds, node and words; a line break inside a word is escaped, so that a line stays one."""
-    second, rest = divmod(time_ns, _SECOND_NS)
-    said = " ".join([word if isinstance(word, str) else _shown(word) for word in words])
-    if not said.isprintable():
-        said = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in said)
-    return f"{second}.{rest:09d} {node} {said}\n"
+    """Returns a trace line of seconds, node and words, with line breaks and other control characters escaped."""
+    seconds, nanoseconds = divmod(time_ns, _SECOND_NS)
+    text = " ".join([word if isinstance(word, str) else _shown(word) for word in words])
+    if not text.isprintable():
+        text = "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
+    return f"{seconds}.{nanoseconds:09d} {node} {text}\n"
 
 
 def _shown(word: int | bytes) -> str:

@@ -1,11 +1,11 @@
-"""A world: the time, the network, the disks and the clocks that the nodes of a simulated protocol share.
+"""A simulated world: the time, network, disks and clocks that the nodes of a protocol share.
 
-A protocol brings nodes of its own and gives each of them the world (``mrcore.testing.stories`` does so for a cluster
-that runs jobs); the world knows nothing of what they say to each other. It is made from a seed and a profile of faults,
-which happen until :meth:`World.calm`; partitions begin with ``network.start_faults``, when the nodes are there.
+A protocol supplies its own nodes and passes the world to each, as ``mrcore.testing.stories`` does for a cluster that
+runs jobs. The world does not interpret their messages. It is built from a seed and a fault profile, and injects faults
+until :meth:`World.calm`. Partitions begin with ``network.start_faults``, once the nodes exist.
 
-Every part draws from random numbers of its own, seeded by the seed and the part's name: one more draw in one part
-shifts nothing in another, so a story changes only where its code does. The names are therefore part of every story.
+Each component has its own random generator, seeded with the seed and the component's name. An extra random number in
+one component therefore does not affect the others, but renaming a component changes every simulation.
 """
 
 from __future__ import annotations
@@ -26,24 +26,24 @@ if TYPE_CHECKING:
     from mrcore.testing.world.faults import Faults
 
 SMALL_BLOCKS = (4, 16)
-"""Bytes that the disks of a world write whole: files of stories are small, and must be able to tear all the same."""
+"""The atomic write sizes of a world's disks, small enough that the tiny files of a simulation can be torn."""
 
 
 class World:
-    """The things that the nodes of one story share.
+    """The environment that the nodes of one simulation share.
 
     Args:
-        seed: of the story.
-        faults: how often clocks, network and disks fail.
-        trace: takes the lines; it may keep or write them all.
+        seed: determines all random choices.
+        faults: the fault rates of clocks, network and disks.
+        trace: receives the trace lines; pass one to keep or write all of them.
 
     Attributes:
-        seed, faults, trace: as given.
-        clock: the true time, and what happens when.
-        coverage: counts what happened.
-        network: of all nodes.
-        rng: for what happens to several nodes at once.
-        is_calm: whether faults have ended.
+        seed, faults, trace: as passed in.
+        clock: the true time and the event queue.
+        coverage: the event counters.
+        network: the network between all nodes.
+        rng: the random generator for events that affect several nodes.
+        is_calm: whether fault injection has stopped.
     """
 
     def __init__(self, seed: int, faults: Faults = CALM, trace: Trace | None = None) -> None:
@@ -59,15 +59,15 @@ class World:
         self._clocks: list[NodeClock] = []
 
     def rng_of(self, part: str) -> random.Random:
-        """The random numbers of a part, from the first one on."""
+        """Returns a new random generator, seeded with the world's seed and a component's name."""
         return random.Random(f"{self.seed} {part}")
 
     def disk(self, name: str, rots: Callable[[str], bool] = lambda path: True) -> SimulatedDisk:
-        """A new disk.
+        """Creates a disk with this world's fault rates.
 
         Args:
-            name: no other disk of this world has it.
-            rots: whether a bit of the file at a path may flip.
+            name: a name that is unique among this world's disks.
+            rots: returns whether bits may flip in the file at a path.
         """
         rng = self.rng_of(f"disk {name}")
         disk = SimulatedDisk(rng, self.coverage, self.faults.disk, rots=rots, block_bytes=SMALL_BLOCKS)
@@ -75,7 +75,7 @@ class World:
         return disk
 
     def node_clock(self, rng: random.Random, offset_ns: int = 0) -> NodeClock:
-        """A new clock of a node, which is wrong as ``rng`` draws it; after the calm it is wrong by the offset only."""
+        """Creates a node's clock with random skew, drift and jumps; after :meth:`calm`, with only ``offset_ns``."""
         clock = NodeClock(self.clock, offset_ns)
         if not self.is_calm:
             clock.start_faults(self.faults.clock, rng, self.coverage)
@@ -83,11 +83,11 @@ class World:
         return clock
 
     def say(self, node: str, *words: str | int) -> None:
-        """Adds a line to the trace, at the present time."""
+        """Adds a line to the trace, at the current time."""
         self.trace.add(self.clock.now_ns, node, *words)
 
     def calm(self) -> None:
-        """Ends the faults of the network, of all disks and of all clocks. What is damaged stays so."""
+        """Stops injecting network, disk and clock faults. Existing damage remains."""
         self.is_calm = True
         self.say("world", "calm")
         self.network.calm()
