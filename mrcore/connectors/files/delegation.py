@@ -110,7 +110,7 @@ class FilesProxy:
     It implements :class:`mrcore.connectors.files.lineage.Files`.
 
     Args:
-        tell: sends a message, and returns the reply if the message is a request.
+        send: sends a message, and returns the reply if the message is a request.
     """
 
     def __init__(self, send: Callable[[Note], bool], wake_up: WakeUp) -> None:

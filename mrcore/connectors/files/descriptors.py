@@ -13,7 +13,7 @@ class Descriptors:
     """Limits the number of open files by closing the least recently read file.
 
     Args:
-        most: the maximum number of open files; by default three quarters of the descriptors that the process can still
+        max_open: the limit on open files; by default three quarters of the descriptors that the process can still
             open.
     """
 

@@ -117,7 +117,7 @@ class Lineage:
 
     Args:
         path: a file that the user named, a file found in a directory, or the partition name of a renamed log.
-        found: the key of a file found in a directory. It is None if the user named the file directly, in which case
+        file_key: the key of a file found in a directory. It is None if the user named the file directly, in which case
             more data may always arrive.
         start: the position at which an earlier reader of this path ended.
         idle_timer: measures how long the file has been unchanged.

@@ -60,7 +60,7 @@ class LineageFinder:
     Args:
         is_free: returns whether a file may belong to this log, because no other partition is reading or has read it.
         olddirs: additional directories with rotated files. Relative paths start at the log's directory.
-        on_doubt: called with a rotated file that is treated as a copy, although it may hold different rows with the
+        on_skipped_copy: called with a rotated file treated as a copy, although it may hold different rows with the
             same text.
 
     Raises:

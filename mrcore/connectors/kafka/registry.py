@@ -101,7 +101,7 @@ class Registry:
     """A schema registry client. It is picklable, and never displays a password.
 
     Args:
-        given: the registry's URL, several URLs separated by commas, or a dict of ``SETTINGS``. None uses the URL in the
+        url_or_settings: a URL, several URLs separated by commas, or a dict of ``SETTINGS``. None uses the URL in the
             Kafka settings file.
 
     Raises:

@@ -249,8 +249,8 @@ class MappedResults:
     """Runs functions on the rows of another operator.
 
     Args:
-        given: the columns of the operator's rows.
-        made: the columns of the results, or None if the results are lines.
+        input_columns: the columns of the operator's rows.
+        output_columns: the columns of the results, or None if the results are lines.
         forward: receives the results.
 
     Attributes:

@@ -30,7 +30,7 @@ class RunningCounts(StatefulOperator):
     each distinct word is looked up in the totals once per epoch.
 
     Args:
-        least: the minimum count at which a word is emitted.
+        min_count: the minimum count at which a word is emitted.
         memory: the memory budget in bytes.
         folder: the spill directory.
     """
