@@ -1,8 +1,9 @@
-"""The scheduler gives up an output only when a reader has missed it, or its holder is lost or serves nobody.
+"""Invariant: an output is declared lost only if a fetch of it failed, or its worker is lost or unreachable.
 
-A holder that lives serves nobody if readers on two hosts could not fetch three of its outputs, or one reader tried nine
-times and reached the others, or the coordinator is sure of it. Then the scheduler gives up all that it holds in one
-answer, and starts nothing there while it avoids the worker. Reports count for a while only.
+A live worker is unreachable if readers on two hosts failed to fetch three of its outputs, if a single reader failed
+nine times while reaching all other workers, or if the coordinator is certain of it. The scheduler then declares all of
+the worker's outputs lost at once, and starts nothing there while it avoids the worker. Failure reports expire after a
+while.
 """
 
 from __future__ import annotations
@@ -24,12 +25,12 @@ if TYPE_CHECKING:
 
 
 class LostForAReason(Promise):
-    """Compares losses with the reports and leases that led to them."""
+    """Checks each lost output against the fetch failures and expired leases that justify it."""
 
     def __init__(self) -> None:
         self._reports: list[tuple[int, str, str, str, AttemptId]] = []  # when, holder, reader, its host, output
-        self._lost: list[tuple[str, OutputLost]] = []  # in this answer, with their holders
-        self._holder = ""  # of the output that the event reports
+        self._lost: list[tuple[str, OutputLost]] = []  # the outputs lost during the current event, with their workers
+        self._holder = ""  # the worker with the output that the current event failed to fetch
         self._gone: set[str] = set()  # workers that were lost at the last tick
 
     def on_recovered(self, *_: object) -> None:
@@ -37,41 +38,43 @@ class LostForAReason(Promise):
         self._reports.clear()
 
     def on_event(self, event: of.Event, now_ns: int) -> None:
-        """Notes where the output is that a reader misses, before the scheduler answers."""
+        """Records which worker holds the output of a failed fetch, before the scheduler handles the event."""
         self._holder = ""
         if isinstance(event, of.FetchFailed) and (output := self.model.scheduler.output(event.output)) is not None:
             self._holder = output.holder
 
     def on_decided(self, record: Record, event: of.Event) -> None:
-        """Collects the losses of an answer."""
+        """Collects the outputs that the current event causes to be declared lost."""
         if isinstance(record, OutputLost):
             task = (record.job, record.stage, record.task)
             self._lost.append((self.model.jobs[record.job].holders[task], record))
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks that the event is a reason for each loss, and that a holder that serves nobody is given up."""
+        """Checks that the event justifies each loss, and that an unreachable worker's outputs are all dropped."""
         lost = self._lost
         self._lost = []
-        is_heard = not any(isinstance(action, RevokeLease) for action in actions)
-        is_dark = is_heard and isinstance(event, of.FetchFailed) and self._serves_nobody(event)
+        is_accepted = not any(isinstance(action, RevokeLease) for action in actions)
+        is_unreachable = is_accepted and isinstance(event, of.FetchFailed) and self._serves_nobody(event)
         for holder, record in lost:
             if isinstance(event, of.FetchFailed):
-                is_missed = event.output == (record.job, record.stage, record.task, record.attempt)
-                if not is_missed and not (is_dark and holder == self._holder):
-                    self.broken(f"{event} led to {record}")
+                is_failed_output = event.output == (record.job, record.stage, record.task, record.attempt)
+                if not is_failed_output and not (is_unreachable and holder == self._holder):
+                    self.broken(f"a failed fetch caused the loss of an unrelated output: {event} led to {record}")
             elif not isinstance(event, of.TimePassed) or not self._is_lost(holder):
-                self.broken(f"{event} led to {record}")
-        if is_dark:
+                self.broken(
+                    f"an output was declared lost without a failed fetch or an expired lease: {event} led to {record}"
+                )
+        if is_unreachable:
             self._check_given_up(self._holder)
             self._check_avoided(actions)
         if isinstance(event, of.TimePassed):
-            gone = set(self.model.scheduler._core.lost)
-            for holder in sorted(gone - self._gone):
+            lost_workers = set(self.model.scheduler._core.lost)
+            for holder in sorted(lost_workers - self._gone):
                 self._check_given_up(holder)
-            self._gone = gone
+            self._gone = lost_workers
 
     def _serves_nobody(self, event: of.FetchFailed) -> bool:
-        """Adds a report; returns whether there are enough about its holder."""
+        """Records a failed fetch, and returns whether the reports now show that the output's worker is unreachable."""
         model = self.model
         holder = self._holder
         if not holder or event.reason is not LossReason.UNREACHABLE:
@@ -79,17 +82,17 @@ class LostForAReason(Promise):
         host = model.workers[event.worker].host if event.worker else ""
         self._reports.append((model.now_ns, holder, event.worker, host, event.output))
         since_ns = model.now_ns - self.cluster.scenario.config.report_age_ns
-        about = [report for report in self._reports if report[1] == holder and report[0] > since_ns]
-        readers, hosts, outputs = [{report[part] for report in about} for part in (2, 3, 4)]
-        others = {report[1] for report in self._reports if report[0] > since_ns and report[2] == event.worker}
-        is_alone = len(readers) == 1 and len(about) >= 9 and others == {holder}
-        is_dark = event.is_sure or (len(outputs) >= 3 if len(hosts) > 1 else is_alone)
-        if is_dark:
-            self._reports = [report for report in self._reports if report[1] != holder] + about[-1:]
-        return is_dark
+        holder_reports = [report for report in self._reports if report[1] == holder and report[0] > since_ns]
+        readers, hosts, outputs = [{report[part] for report in holder_reports} for part in (2, 3, 4)]
+        failed_holders = {report[1] for report in self._reports if report[0] > since_ns and report[2] == event.worker}
+        has_single_reader_proof = len(readers) == 1 and len(holder_reports) >= 9 and failed_holders == {holder}
+        is_unreachable = event.is_sure or (len(outputs) >= 3 if len(hosts) > 1 else has_single_reader_proof)
+        if is_unreachable:
+            self._reports = [report for report in self._reports if report[1] != holder] + holder_reports[-1:]
+        return is_unreachable
 
     def _check_given_up(self, holder: str) -> None:
-        """Checks that nothing counts as there that only this worker held."""
+        """Checks that no output held only by this worker still counts as available."""
         scheduler = self.model.scheduler
         number = scheduler.ledger.holder_number(holder)
         for name, job in scheduler._core.jobs.items():
@@ -97,13 +100,13 @@ class LostForAReason(Promise):
                 self.broken(f"{holder} is unreachable, but outputs of {name} still count as available")
 
     def _check_avoided(self, actions: Sequence[Action]) -> None:
-        """Checks that a worker which serves nobody gets no work, if another one can take it."""
-        known = self.model.scheduler._core.workers
+        """Checks that an unreachable worker gets no work if another worker could take it."""
+        workers = self.model.scheduler._core.workers
         holder = self._holder
-        build = known[holder].build
-        others = [name for name, worker in known.items() if worker.state == LIVE and worker.build == build]
+        build = workers[holder].build
+        eligible = [name for name, worker in workers.items() if worker.state == LIVE and worker.build == build]
         gets_work = any(isinstance(action, StartAttempt) and action.worker == holder for action in actions)
-        if set(others) - {holder} and gets_work:
+        if set(eligible) - {holder} and gets_work:
             self.broken(f"{holder} is unreachable, but is given work")
 
     def _is_lost(self, holder: str) -> bool:

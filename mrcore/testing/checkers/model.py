@@ -1,11 +1,11 @@
-"""A second set of books about the scheduler, kept from the events that it heard and the actions that it answered.
+"""An independent reference model of the scheduler, derived from its input events and output actions.
 
-A :class:`Model` works out which worker runs which attempt, which tasks wait until when, and which failures count. It
-reads one thing of the scheduler's own state: whether a worker's lease is over. After a crash it begins anew from the
-durable records, as a new coordinator does.
+A :class:`Model` computes which worker runs which attempt, how long each failed task must wait, and which failures
+count. The only scheduler state that it reads is whether a worker's lease has expired. After a crash it rebuilds itself
+from the durable records, as a new coordinator does.
 
-A :class:`Promise` is a law about the scheduler that asks the model. The model tells it each step of an answer, in the
-scheduler's order: the attempts that the event ended, then each action.
+A :class:`Promise` is an invariant checker that consults the model. For each event, the model calls it in the
+scheduler's order: first for the attempts that the event ended, then for each action.
 """
 
 from __future__ import annotations
@@ -44,9 +44,9 @@ _ENDS_NOTHING = (of.JobSubmitted, of.JobCancelled, of.WorkerDrained, of.FetchFai
 
 
 class Worker:
-    """A generation of a worker: what it said of itself, and the attempts that hold its slots.
+    """One generation of a worker: its registered resources, and the attempts that occupy its slots.
 
-    It is present while it has a connection. When it is not, its attempts go on until it is gone.
+    ``is_present`` is true while it is connected. After a disconnect its attempts continue, until ``is_gone`` is set.
     """
 
     __slots__ = (
@@ -62,7 +62,7 @@ class Worker:
         self.cpu_milli = event.cpu_milli
         self.host = event.host
         self.keeps_outputs = event.keeps_outputs
-        self.generation = 0  # until it is granted
+        self.generation = 0  # 0 until the lease is granted
         self.resumed = event.resumes
         self.heard_ns = now_ns
         self.is_present = True
@@ -87,7 +87,7 @@ class Run:
         self.progress_bytes = 0
 
     def list(self, progress_bytes: int, now_ns: int) -> None:
-        """Notes that its worker has named it."""
+        """Records that the worker reported this attempt as running, with its progress."""
         self.listed_ns = now_ns
         if progress_bytes > self.progress_bytes:
             self.progress_bytes = progress_bytes
@@ -95,7 +95,7 @@ class Run:
 
 
 class Job:
-    """A job that was admitted: what the records say of it, and how many attempts hold slots for it."""
+    """An admitted job: its state according to the journal, and the number of its attempts that hold slots."""
 
     __slots__ = (
         "changed_ns", "charged", "committed", "failures", "holders", "is_over", "opened_ns", "options",
@@ -107,79 +107,82 @@ class Job:
         self.options = options
         self.is_over = False
         self.running = 0
-        self.readers: list[list[tuple[Job, int]]] = [[] for _ in specs]  # of each stage, those that read it
-        self.sources: list[list[tuple[Job, int]]] = []  # of each stage, those that it reads
+        self.readers: list[list[tuple[Job, int]]] = [[] for _ in specs]  # for each stage, the stages that read it
+        self.sources: list[list[tuple[Job, int]]] = []  # for each stage, the stages that it reads
         for index, spec in enumerate(specs):
             sources = [(self, read) for read in spec.reads] + [(known[job], read) for job, read in spec.reads_steps]
             self.sources.append(sources)
             for job, source in sources:
                 job.readers[source].append((self, index))
-        self.committed: list[dict[int, int]] = [{} for _ in specs]  # of each stage, by task, the attempt
-        self.holders: dict[Task, str] = {}  # of outputs that were committed, and where they are or were
-        self.opened_ns = [0] * len(specs)  # when the last input of a stage came
-        self.changed_ns = 0  # when it was given its options
+        self.committed: list[dict[int, int]] = [{} for _ in specs]  # for each stage: task -> committed attempt
+        self.holders: dict[Task, str] = {}  # the last known location of each committed output
+        self.opened_ns = [0] * len(specs)  # when each stage's last input was committed
+        self.changed_ns = 0  # when the options last changed
         self.failures: dict[Task, int] = {}
         self.charged: dict[tuple[Task, bytes], int] = {}
         self.skipped: dict[Task, list[bytes]] = {}
 
     def has_inputs(self, stage: int) -> bool:
-        """Whether all that a stage reads is committed."""
+        """Returns whether all inputs of a stage are committed."""
         return all(len(job.committed[source]) == job.specs[source].tasks for job, source in self.sources[stage])
 
     def misses_job(self) -> bool:
-        """Whether it reads a job that has ended."""
+        """Returns whether this job reads from another job that has ended."""
         return any(job.is_over for sources in self.sources for job, _ in sources if job is not self)
 
     @property
     def skips(self) -> int:
-        """Records that its tasks pass over."""
+        """The number of records that the job's tasks skip."""
         return sum(map(len, self.skipped.values()))
 
 
 class Promise(Law):
-    """A law that is told of each step of an answer. The model is then as it was left by the step before."""
+    """An invariant checker that the model calls for each step of the scheduler's response to an event.
+
+    During a call, the model reflects all earlier steps.
+    """
 
     model: Model
 
     def on_run_ended(self, run: Run, event: of.Event) -> None:
-        """The event ended an attempt; it holds no slot any more."""
+        """Called when the event has ended an attempt, which no longer holds a slot."""
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
-        """An attempt is to be started; it is not among the model's runs yet."""
+        """Called when an attempt is started, before it is added to the model."""
 
     def on_resume(self, run: Run, action: ResumeAttempt) -> None:
-        """An attempt goes on under a new generation; if it is adopted, it is not among the model's runs yet."""
+        """Called when an attempt resumes under a new generation. An adopted attempt is not in the model yet."""
 
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
-        """An attempt is told to stop; None: one that holds no slot."""
+        """Called when an attempt is cancelled. ``run`` is None if the attempt holds no slot."""
 
     def on_decided(self, record: Record, event: of.Event) -> None:
-        """A record goes to the journal; the model has taken it in."""
+        """Called when a record is appended to the journal, after the model has applied it."""
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """That was the answer."""
+        """Called after all of the scheduler's actions for an event have been processed."""
 
 
 class Model(Witness):
-    """The books.
+    """Tracks the state that the scheduler should have, independently of the scheduler's own data structures.
 
     Args:
-        promises: that are told.
+        promises: the invariant checkers to call.
 
     Attributes:
-        scheduler: of this life.
-        now_ns: time of the present event.
-        jobs, workers: by name, jobs in the order in which they were admitted.
-        runs: attempts that hold a slot, by name.
-        of_task: of these, those that were not told to stop.
-        waits: tasks that failed, and until when they wait.
-        kept: tasks that failed, and the workers that they are kept from, and until when.
-        spent: attempts whose failure counts, or whose output was lost.
+        scheduler: the current coordinator's scheduler.
+        now_ns: the time of the current event.
+        jobs, workers: by name; the jobs are in admission order.
+        runs: the attempts that hold a slot, by ID.
+        of_task: each task's running attempts that have not been cancelled.
+        waits: for each failed task, the end of its backoff.
+        kept: for each failed task, the workers that it must avoid, and until when.
+        spent: the attempts whose failure was charged, or whose output was lost.
     """
 
     def __init__(self, promises: Sequence[Promise]) -> None:
-        for promise in promises:
-            promise.model = self
+        for checker in promises:
+            checker.model = self
         self._on_run_ended = overridden(promises, Promise, "on_run_ended")
         self._on_start = overridden(promises, Promise, "on_start")
         self._on_resume = overridden(promises, Promise, "on_resume")
@@ -188,7 +191,7 @@ class Model(Witness):
         self._on_settled = overridden(promises, Promise, "on_settled")
 
     def on_recovered(self, recovery: Recovery, scheduler: Scheduler) -> None:
-        """Begins anew from the durable records, as the new coordinator does."""
+        """Rebuilds the model from the durable records, as the new coordinator does."""
         self.scheduler = scheduler
         self.now_ns = 0
         self.jobs: dict[str, Job] = {}
@@ -198,33 +201,34 @@ class Model(Witness):
         self.waits: dict[Task, int] = {}
         self.kept: dict[Task, dict[str, int]] = {}
         self.spent: set[tuple[str, int, int, int]] = set()
-        self._ended: dict[AttemptId, Run] = {}  # by the present event
+        self._ended: dict[AttemptId, Run] = {}  # the attempts that the current event ended
         for record in self.cluster.node.history:
             self._apply(record)
 
     def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Takes in an answer, and tells the promises each step of it."""
+        """Applies an event and the scheduler's actions to the model, calling the checkers at each step."""
         self.now_ns = max(self.now_ns, now_ns)
         self._ended = {run.id: run for run in self._ended_by(event, actions)}
         for run in self._ended.values():
             self._end(run)
-            for tell in self._on_run_ended:
-                tell(run, event)
+            for callback in self._on_run_ended:
+                callback(run, event)
         for action in actions:
             self._hear(action, event)
         if actions or isinstance(event, of.TimePassed | of.JobSubmitted):
-            for tell in self._on_settled:
-                tell(event, actions)
+            for callback in self._on_settled:
+                callback(event, actions)
 
     # Attempts that end
 
     def _ended_by(self, event: of.Event, actions: Sequence[Action]) -> list[Run]:
+        """Applies an event to the workers' state, and returns the attempts that the event ends."""
         if isinstance(event, of.TimePassed):
-            known = self.scheduler._core.workers
+            actual_workers = self.scheduler._core.workers
             return [
                 run
                 for name, worker in self.workers.items()
-                if worker.runs and (name not in known or known[name].state == LOST)
+                if worker.runs and (name not in actual_workers or actual_workers[name].state == LOST)
                 for run in worker.runs.values()
             ]
         if isinstance(event, of.WorkerRegistered):
@@ -249,7 +253,7 @@ class Model(Witness):
         return [run] if run is not None else []
 
     def _unlisted(self, worker: Worker, event: of.HeartbeatReceived) -> list[Run]:
-        """The attempts that their worker has not listed for the time of a lease."""
+        """Applies a heartbeat, and returns the attempts that the worker has not listed for a whole lease period."""
         worker.heard_ns = self.now_ns
         if not worker.runs:
             return []
@@ -257,17 +261,18 @@ class Model(Witness):
             run = worker.runs.get(name)
             if run is not None:
                 run.list(progress_bytes, self.now_ns)
-        long_ago_ns = self.now_ns - self.cluster.scenario.config.lease_ns
-        return [run for run in worker.runs.values() if run.listed_ns <= long_ago_ns]
+        cutoff_ns = self.now_ns - self.cluster.scenario.config.lease_ns
+        return [run for run in worker.runs.values() if run.listed_ns <= cutoff_ns]
 
     def _end(self, run: Run) -> None:
+        """Removes an ended attempt from the model, freeing its slot."""
         run.worker.runs.pop(run.id, None)
         self.runs.pop(run.id, None)
         self.jobs[run.id.job].running -= 1
         self._stop(run)
 
     def _stop(self, run: Run) -> None:
-        """Takes an attempt from its task: it holds its slot, but its result will not count."""
+        """Detaches an attempt from its task. It may still hold its slot, but its result will not count."""
         twins = self.of_task.get(run.id[:3], [])
         if run in twins:
             twins.remove(run)
@@ -277,18 +282,19 @@ class Model(Witness):
     # Actions
 
     def _hear(self, action: Action, event: of.Event) -> None:
+        """Applies one scheduler action to the model, and calls the checkers for it."""
         if isinstance(action, AppendJournal):
             record = action.record
             self._apply(record)
             if isinstance(record, AttemptCharged):
                 self._wait(record)
-            for tell in self._on_decided:
-                tell(record, event)
+            for callback in self._on_decided:
+                callback(record, event)
         elif isinstance(action, StartAttempt):
             worker = self.workers[action.worker]
             run = Run(action.attempt, worker, self.now_ns, action.is_speculative)
-            for tell in self._on_start:
-                tell(run, action)
+            for callback in self._on_start:
+                callback(run, action)
             self.runs[run.id] = run
             worker.runs[run.id] = run
             self.of_task.setdefault(run.id[:3], []).append(run)
@@ -299,8 +305,8 @@ class Model(Witness):
             self._resume(action, event)
         elif isinstance(action, CancelAttempt):
             cancelled = self.runs.get(action.attempt)
-            for tell in self._on_cancel:
-                tell(cancelled, action)
+            for callback in self._on_cancel:
+                callback(cancelled, action)
             if cancelled is not None and action.reason is not CancelReason.UNKNOWN:
                 cancelled.is_stopping = True
                 self._stop(cancelled)
@@ -308,13 +314,13 @@ class Model(Witness):
             self.workers[action.worker].generation = action.generation
 
     def _resume(self, action: ResumeAttempt, event: of.WorkerRegistered) -> None:
-        """Moves an attempt to the worker's new generation, or takes in one that an earlier coordinator started."""
+        """Moves an attempt to its worker's new generation, or adopts one that an earlier coordinator started."""
         worker = self.workers[action.worker]
-        known = self.runs.get(action.attempt)
-        run = known or Run(action.attempt, worker, self.now_ns)
-        for tell in self._on_resume:
-            tell(run, action)
-        if known is None:
+        existing = self.runs.get(action.attempt)
+        run = existing or Run(action.attempt, worker, self.now_ns)
+        for callback in self._on_resume:
+            callback(run, action)
+        if existing is None:
             self.runs[run.id] = run
             self.of_task.setdefault(run.id[:3], []).append(run)
             self.jobs[run.id.job].running += 1
@@ -325,6 +331,7 @@ class Model(Witness):
         run.list(dict(event.running)[run.id], self.now_ns)
 
     def _apply(self, record: Record) -> None:
+        """Applies a journal record to the model's jobs."""
         if isinstance(record, JobAdmitted):
             job = Job(record.stages, record.options, self.jobs)
             self.jobs[record.job] = job
@@ -357,6 +364,7 @@ class Model(Witness):
             self.jobs[record.job].is_over = True
 
     def _commit(self, job: Job, record: AttemptCommitted) -> None:
+        """Records a committed attempt, and the opening time of each stage whose inputs it completes."""
         job.committed[record.stage][record.task] = record.attempt
         task = (record.job, record.stage, record.task)
         job.holders[task] = record.holder
@@ -368,7 +376,7 @@ class Model(Witness):
                     reader.opened_ns[stage] = self.now_ns
 
     def _wait(self, record: AttemptCharged) -> None:
-        """Lets a charged task wait, twice as long each time, and keeps it from that worker for longer still."""
+        """Starts a failed task's exponential backoff, and excludes its worker for one further lease period."""
         task = (record.job, record.stage, record.task)
         name = (*task, record.attempt)
         run = self._ended.get(name) or self.runs.get(name)  # type: ignore[call-overload]

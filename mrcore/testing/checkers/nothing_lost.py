@@ -1,6 +1,6 @@
-"""No coordinator forgets a committed task, and none runs a task again while its output is there.
+"""Invariant: no coordinator forgets a committed task, or reruns a task whose output is still available.
 
-The outputs of jobs that succeeded have their final names.
+In addition, every job that succeeded has published its outputs under their final names.
 """
 
 from __future__ import annotations
@@ -21,16 +21,17 @@ if TYPE_CHECKING:
 
 
 class NothingLost(Law):
-    """Keeps a list of its own of what is committed."""
+    """Tracks the committed tasks independently, and checks each coordinator against them."""
 
     def __init__(self) -> None:
         self._committed: dict[tuple[str, int, int], int] = {}
-        self._decided: set[tuple[str, int, int]] = set()  # of these, and those that are on their way into the journal
+        # The committed tasks, including commits that are not durable yet.
+        self._decided: set[tuple[str, int, int]] = set()
         self._running: set[str] = set()
         self._ended: dict[str, str] = {}
 
     def on_record_durable(self, record: Record) -> None:
-        """Takes in a job, a commit, a loss or an end."""
+        """Tracks admitted jobs, committed attempts, lost outputs and ended jobs."""
         if isinstance(record, JobAdmitted):
             self._running.add(record.job)
         elif isinstance(record, AttemptCommitted):
@@ -42,27 +43,30 @@ class NothingLost(Law):
             self._ended[record.job] = record.outcome
 
     def on_started(self, coordinator: Coordinator) -> None:
-        """Checks that a new coordinator knows all that is durable."""
+        """Checks that a new coordinator has recovered every durable job, outcome and commit."""
         jobs = coordinator.scheduler.ledger.jobs
         for name, outcome in self._ended.items():
             if name not in jobs or jobs[name].outcome != outcome:
-                self.broken(f"{name} had ended, and the new coordinator does not know")
+                self.broken(f"{name} had ended, but the new coordinator did not recover its outcome")
         for name in sorted(self._running):
             if name not in jobs:
-                self.broken(f"{name} was admitted, and the new coordinator does not know")
+                self.broken(f"{name} was admitted, but the new coordinator did not recover it")
         for (job, stage, task), attempt in self._committed.items():
             if job in self._running and jobs[job].stages[stage].attempts[task] != attempt:
-                found = jobs[job].stages[stage].attempts[task]
-                self.broken(f"{job}.{stage}.{task}.{attempt} is committed; a new coordinator has {found}")
+                recovered_attempt = jobs[job].stages[stage].attempts[task]
+                self.broken(
+                    f"{job}.{stage}.{task}.{attempt} was committed, but the new coordinator recovered attempt "
+                    f"{recovered_attempt}"
+                )
 
         self._decided = set(self._committed)
 
     def on_answered(self, event: Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Checks that no task is started which has an output, durable or about to be."""
+        """Checks that no task is started after its commit, even if the commit is not durable yet."""
         for action in actions:
             if isinstance(action, StartAttempt):
                 if action.attempt[:3] in self._decided:
-                    self.broken(f"{action.attempt} is started, and its task has an output")
+                    self.broken(f"{action.attempt} was started, although its task already has an output")
             elif isinstance(action, AppendJournal):
                 record = action.record
                 if isinstance(record, AttemptCommitted):
@@ -75,7 +79,7 @@ class NothingLost(Law):
         for job, outcome in story.outcomes.items():
             if outcome == "succeeded":
                 stages = story.cluster.jobs[job].tasks
-                found = set(story.published(job))
+                published = set(story.published(job))
                 finals = {(spec.stage, spec.task) for stage in stages for spec in stage if spec.is_final}
-                if finals != found:
-                    self.broken(f"{job}: published are {sorted(found)}, not {sorted(finals)}")
+                if finals != published:
+                    self.broken(f"{job}: the published outputs are {sorted(published)}, expected {sorted(finals)}")

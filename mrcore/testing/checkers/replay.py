@@ -1,6 +1,6 @@
-"""Replayed records give the ledger that the live scheduler has, and so does a snapshot.
+"""Invariant: replaying the journal, or loading a snapshot, reproduces the live scheduler's ledger.
 
-The law compares ledgers field by field, not by their snapshots, which may leave something out.
+Ledgers are compared field by field rather than through their snapshots, which might omit a field.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class Replay(Law):
-    """Keeps a ledger of its own, from the durable records of all lives."""
+    """Builds its own ledger from all durable records, and compares the coordinator's ledger with it."""
 
     def __init__(self) -> None:
         self._ledger = Ledger()
@@ -29,33 +29,33 @@ class Replay(Law):
         self._ledger.apply(record)
 
     def on_started(self, coordinator: Coordinator) -> None:
-        """Compares the ledger after a recovery: it holds what all lives before made durable."""
+        """Checks that a recovered ledger holds everything that earlier coordinators made durable."""
         self._compare(coordinator.scheduler.ledger, "after a recovery")
 
     def on_compacted(self, snapshot: bytes) -> None:
-        """Compares a snapshot, which stands for all records so far."""
+        """Checks that a snapshot is equivalent to all records so far."""
         self._compare(decode_ledger(snapshot), "in a snapshot")
 
     def on_end(self, story: Story) -> None:
-        """Compares the ledger of the last life."""
+        """Checks the last coordinator's ledger at the end of the simulation."""
         coordinator = story.cluster.coordinator
         if coordinator is not None and not coordinator.has_work:
             self._compare(coordinator.scheduler.ledger, "at the end")
 
-    def _compare(self, found: Ledger, when: str) -> None:
-        if _plain(found) != _plain(self._ledger):
-            self.broken(f"{when} the ledger is not what the records say")
+    def _compare(self, ledger: Ledger, when: str) -> None:
+        if _plain(ledger) != _plain(self._ledger):
+            self.broken(f"the ledger {when} differs from the result of replaying the journal")
 
 
-def _plain(thing: Any) -> Any:
-    """All that is public in a ledger and durable, as lists and pairs in their order."""
-    if isinstance(thing, dict):
-        return [(key, _plain(value)) for key, value in thing.items()]
-    if isinstance(thing, list):
-        return [_plain(value) for value in thing]
-    if isinstance(thing, array):
-        return thing.tolist()
-    if hasattr(thing, "__slots__"):
-        names = [name for name in thing.__slots__ if not name.startswith("_") and name != "published"]
-        return [(name, _plain(getattr(thing, name))) for name in names]
-    return thing
+def _plain(state: Any) -> Any:
+    """Returns the public, durable fields of a ledger as nested lists and pairs, preserving their order."""
+    if isinstance(state, dict):
+        return [(key, _plain(value)) for key, value in state.items()]
+    if isinstance(state, list):
+        return [_plain(value) for value in state]
+    if isinstance(state, array):
+        return state.tolist()
+    if hasattr(state, "__slots__"):
+        names = [name for name in state.__slots__ if not name.startswith("_") and name != "published"]
+        return [(name, _plain(getattr(state, name))) for name in names]
+    return state

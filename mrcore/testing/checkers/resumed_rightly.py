@@ -1,7 +1,7 @@
-"""When a worker comes back with attempts, the scheduler goes on with those that it needs, and stops the others.
+"""Invariant: when a worker reconnects, the scheduler resumes the attempts that it needs and cancels the others.
 
-It needs an attempt that it has given to this worker and not taken for lost, and one of an earlier coordinator whose
-task nobody else runs. It does not stop an attempt whose output counts, because the worker would remove that output.
+It needs an attempt that it assigned to this worker and has not declared lost, and an earlier coordinator's attempt
+whose task is not running elsewhere. It does not cancel a committed attempt, because the worker would delete its output.
 """
 
 from __future__ import annotations
@@ -21,53 +21,56 @@ if TYPE_CHECKING:
 
 
 class ResumedRightly(Promise):
-    """Looks at the answer to each registration that names attempts."""
+    """Checks the scheduler's response to each registration that lists running attempts."""
 
     def on_run_ended(self, run: Run, event: of.Event) -> None:
-        """Checks that no attempt is lost with which its worker has come back in time."""
+        """Checks that an attempt is not declared lost if its worker reconnected with it in time."""
         if not isinstance(event, of.WorkerRegistered) or run.id not in dict(event.running):
             return
         if event.resumes in (run.worker.generation, run.worker.resumed):
             self.broken(f"{run.worker.name} still runs {run.id}, but it is considered lost")
 
     def on_resume(self, run: Run, action: ResumeAttempt) -> None:
-        """Checks that an attempt hears of all inputs, and is adopted only if its task has no other, and no output."""
+        """Checks that a resumed attempt gets all inputs, and is adopted only if its task has no attempt or output."""
         job = self.model.jobs[run.id.job]
-        told = sum(len(self.model.scheduler.outputs(part)) for part in action.inputs)
-        if not run.is_stopping and told < sum(len(other.committed[read]) for other, read in job.sources[run.id.stage]):
-            self.broken(f"there are more inputs: {action}")
+        input_count = sum(len(self.model.scheduler.outputs(part)) for part in action.inputs)
+        if not run.is_stopping and input_count < sum(
+            len(other.committed[read]) for other, read in job.sources[run.id.stage]
+        ):
+            self.broken(f"a resumed attempt was not given all of its committed inputs: {action}")
         if run.id not in self.model.runs and (
             job.is_over or run.id[:3] in self.model.of_task or run.id.task in job.committed[run.id.stage]
         ):
-            self.broken(f"adopted, but not needed: {action}")
+            self.broken(f"an attempt was adopted, although its task does not need it: {action}")
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks that each attempt goes on, is stopped, or has the output that counts."""
+        """Checks that each attempt in a registration is resumed, is cancelled, or is already committed."""
         if not isinstance(event, of.WorkerRegistered) or not event.running:
             return
         resumed = {action.attempt for action in actions if isinstance(action, ResumeAttempt)}
         stopped = {action.attempt for action in actions if isinstance(action, CancelAttempt)}
-        begun = {action.attempt[:3] for action in actions if isinstance(action, StartAttempt)}
-        for name, _ in event.running:
-            if name in resumed:
+        started_tasks = {action.attempt[:3] for action in actions if isinstance(action, StartAttempt)}
+        for attempt, _ in event.running:
+            if attempt in resumed:
                 continue
-            if self._counts(name):
-                if name in stopped:
-                    self.broken(f"{event.worker} is to remove the output of {name}, which counts")
-            elif name not in stopped and not self._succeeded(name.job):
-                self.broken(f"{event.worker} still runs {name}, unknown to the coordinator")
-            elif name[:3] in begun and self._is_fresh(name, event):
-                self.broken(f"{name} is stopped, and its task restarts")
+            if self._counts(attempt):
+                if attempt in stopped:
+                    self.broken(f"{event.worker} is to remove the output of {attempt}, which counts")
+            elif attempt not in stopped and not self._succeeded(attempt.job):
+                self.broken(f"{event.worker} still runs {attempt}, which the coordinator neither resumed nor cancelled")
+            elif attempt[:3] in started_tasks and self._is_fresh(attempt, event):
+                self.broken(f"{attempt} could have been adopted, but was cancelled and its task restarted")
 
-    def _counts(self, name: AttemptId) -> bool:
-        job = self.model.jobs.get(name.job)
-        return job is not None and not job.is_over and job.committed[name.stage].get(name.task) == name.attempt
+    def _counts(self, attempt: AttemptId) -> bool:
+        """Returns whether this is the committed attempt of a task in a running job."""
+        job = self.model.jobs.get(attempt.job)
+        return job is not None and not job.is_over and job.committed[attempt.stage].get(attempt.task) == attempt.attempt
 
     def _succeeded(self, job: str) -> bool:
-        """Whether a job has succeeded: then its outputs may have to stay."""
+        """Returns whether a job has succeeded, in which case its outputs may have to be kept."""
         return self.cluster.outcome(job) == "succeeded"
 
-    def _is_fresh(self, name: AttemptId, event: of.WorkerRegistered) -> bool:
-        """Whether an attempt is of an earlier coordinator, and neither failed nor lost its output."""
+    def _is_fresh(self, attempt: AttemptId, event: of.WorkerRegistered) -> bool:
+        """Returns whether an earlier coordinator started the attempt, and it neither failed nor lost its output."""
         life = self.model.scheduler.ledger.life
-        return event.resumes >> LIFE_SHIFT < life and name not in self.model.spent
+        return event.resumes >> LIFE_SHIFT < life and attempt not in self.model.spent

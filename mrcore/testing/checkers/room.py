@@ -14,6 +14,6 @@ class Room(Law):
     """Counts the attempts of a worker whenever it starts one more."""
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
-        """Checks that there was a slot for it."""
+        """Checks that the worker had a free slot for the new attempt."""
         if len(process.runs) > process.plan.slots:
-            self.broken(f"{process.name} runs {len(process.runs)} attempts in {process.plan.slots} slots")
+            self.broken(f"{process.name} runs {len(process.runs)} attempts, but has only {process.plan.slots} slots")

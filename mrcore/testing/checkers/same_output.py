@@ -1,4 +1,4 @@
-"""The outputs of a job that succeeded are those of the oracle, byte for byte, whatever happened on the way."""
+"""Invariant: a successful job's outputs equal those of a sequential run byte for byte, regardless of faults."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class SameOutput(Law):
-    """Compares the published outputs with those that one process alone computes."""
+    """Compares the published outputs with those of a sequential reference run."""
 
     def on_end(self, story: Story) -> None:
         """Compares the outputs of each job that succeeded."""
@@ -19,4 +19,6 @@ class SameOutput(Law):
                 outputs = story.cluster.jobs[job].outputs
                 for (stage, task), data in story.published(job).items():
                     if data != (expected := outputs[stage, task]):
-                        self.broken(f"{job}.{stage}.{task}: {data.hex()} is published, not {expected.hex()}")
+                        self.broken(
+                            f"{job}.{stage}.{task}: the published output is {data.hex()}, expected {expected.hex()}"
+                        )

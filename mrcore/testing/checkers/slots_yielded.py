@@ -1,8 +1,8 @@
-"""Attempts that wait for inputs give their slots back to the tasks that make these, and to those of other jobs.
+"""Invariant: attempts that wait for inputs yield their slots to the tasks that produce them, and to other jobs.
 
-They do so within the time of a lease. The law judges the first stage of each job that has tasks to start, if all that
-it reads is there: while none of these tasks gets a slot, no attempt may go on that waits for their outputs, and none of
-another job that waits where such a task could run.
+They must do so within one lease period. The check covers each job's first stage with pending tasks, once its inputs are
+complete. While none of those tasks gets a slot, no attempt that waits for their outputs may keep its slot, nor may a
+waiting attempt of another job on a worker where such a task could run.
 """
 
 from __future__ import annotations
@@ -22,44 +22,47 @@ if TYPE_CHECKING:
 
 
 class SlotsYielded(Promise):
-    """Notes since when a stage has no slot while others wait for it."""
+    """Tracks how long each stage has been starved of slots by attempts that are waiting for inputs."""
 
     def __init__(self) -> None:
         self._since_ns: dict[tuple[str, int], int] = {}
 
     def on_recovered(self, *_: object) -> None:
-        """Begins anew, as the new coordinator does."""
+        """Resets all starvation timers after a coordinator restart."""
         self._since_ns.clear()
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
-        """A task of the stage got a slot."""
+        """Resets a stage's starvation timer, because one of its tasks got a slot."""
         self._since_ns.pop(run.id[:2], None)
 
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
-        """A slot is to become free, for whomever."""
+        """Resets all starvation timers when an attempt is preempted, because any stage may get its slot."""
         if action.reason is CancelReason.MOVED:
             self._since_ns.clear()
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks at each tick that nobody has waited for too long."""
+        """Checks at each tick that no stage has been starved for longer than a lease period."""
         if not isinstance(event, of.TimePassed):
             return
         now_ns = self.model.now_ns
         config = self.cluster.scenario.config
-        before = self._since_ns
+        previous_since_ns = self._since_ns
         self._since_ns = {}
         for name, job in self.model.scheduler._core.jobs.items():
             first = next((stage for stage in job.stages if stage.pending and stage.is_active), None)
             waiting = [] if first is None else _waiting(first) or self._waiting_elsewhere(first)
             if first is None or first.state != OPEN or not waiting:
                 continue
-            since_ns = before.get((name, first.index), now_ns)
+            since_ns = previous_since_ns.get((name, first.index), now_ns)
             self._since_ns[name, first.index] = since_ns
             if now_ns - since_ns > config.lease_ns + 2 * config.tick_ns:
-                self.broken(f"{name}.{first.index} needs a slot, and {waiting} keep theirs and wait for inputs")
+                self.broken(
+                    f"stage {name}.{first.index} needs a slot, but attempts {waiting} keep their slots while waiting "
+                    "for inputs"
+                )
 
     def _waiting_elsewhere(self, first: Stage) -> list[str]:
-        """The attempts of other jobs that wait for inputs where a task of a stage could run."""
+        """Returns the other jobs' attempts that wait for inputs on workers that could run a task of ``first``."""
         stages = [stage for job in self.model.scheduler._core.jobs.values() for stage in job.stages]
         return [
             str(attempt.id)
@@ -74,13 +77,13 @@ class SlotsYielded(Promise):
 
 
 def _waiting(stage: Stage) -> list[str]:
-    """The attempts that wait for outputs of a stage, directly or not, where its tasks could run."""
+    """Returns the attempts that wait, even indirectly, for a stage's outputs on workers that could run its tasks."""
     seen = [stage]
-    found = []
+    attempt_ids = []
     build = stage.job.ledger.options.build
-    for one in seen:
-        seen += [reader for reader in one.readers if reader.state != COMPLETE and reader not in seen]
-        if one.state == FETCHING:
-            running = [attempt for attempts in one.running.values() for attempt in attempts]
-            found += [str(attempt.id) for attempt in running if build in ("", attempt.worker.build)]
-    return found
+    for current in seen:
+        seen += [reader for reader in current.readers if reader.state != COMPLETE and reader not in seen]
+        if current.state == FETCHING:
+            running = [attempt for attempts in current.running.values() for attempt in attempts]
+            attempt_ids += [str(attempt.id) for attempt in running if build in ("", attempt.worker.build)]
+    return attempt_ids

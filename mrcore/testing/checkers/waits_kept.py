@@ -1,8 +1,7 @@
-"""A task that failed waits before the next attempt, twice as long each time, and then starts on another worker.
+"""Invariant: a failed task is retried after an exponential backoff, preferably on another worker.
 
-During the back-off the scheduler starts the task nowhere. For the time of a lease after that, it does not start it on
-the worker where it failed, if there is another worker that is large enough and on which it did not fail. The task does
-not wait for longer either.
+During the backoff the task starts nowhere. For one lease period after that, it does not start on a worker where it
+failed, if a large enough worker exists where it has not failed. The task also does not wait beyond its backoff.
 """
 
 from __future__ import annotations
@@ -21,39 +20,41 @@ if TYPE_CHECKING:
 
 
 class WaitsKept(Promise):
-    """Checks the time and the place of each attempt."""
+    """Checks when, and on which worker, each failed task is retried."""
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
-        """Checks that the back-off is over, and that no other worker could take the task."""
+        """Checks that the backoff is over, and that a task returns to a worker where it failed only if it must."""
         model = self.model
         task = run.id[:3]
         worker = run.worker.name
         if (wait_ns := model.waits.get(task, 0) - model.now_ns) > 0:
-            self.broken(f"{run.id} is started, and its task failed and is to wait for {wait_ns:,} ns more")
-        kept = model.kept.get(task, {})
-        if kept.get(worker, 0) <= model.now_ns:
+            self.broken(f"{run.id} was started {wait_ns:,} ns before the end of its task's backoff")
+        excluded_until = model.kept.get(task, {})
+        if excluded_until.get(worker, 0) <= model.now_ns:
             return
         memory = model.jobs[run.id.job].specs[run.id.stage].memory_bytes
         build = model.jobs[run.id.job].options.build
-        known = model.scheduler._core.workers
-        others = [
+        workers = model.scheduler._core.workers
+        alternatives = [
             name
             for name, other in model.workers.items()
-            if name in known
-            and known[name].state == LIVE
+            if name in workers
+            and workers[name].state == LIVE
             and other.memory_bytes >= memory
-            and kept.get(name, 0) <= model.now_ns
+            and excluded_until.get(name, 0) <= model.now_ns
             and build in ("", other.build)
         ]
-        if others:
-            self.broken(f"{run.id} is started on {worker}, where its task has just failed, and there are {others}")
+        if alternatives:
+            self.broken(
+                f"{run.id} was started on {worker}, where its task just failed, although {alternatives} could run it"
+            )
 
     def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
-        """Checks that no task waits after its time."""
+        """Checks that no task keeps waiting after its backoff has ended."""
         if not isinstance(event, of.TimePassed):
             return
         jobs = self.model.scheduler._core.jobs
         for (name, stage, task), until_ns in self.model.waits.items():
             job = jobs.get(name)
             if until_ns <= self.model.now_ns and job is not None and job.stages[stage].tasks[task] == WAITING:
-                self.broken(f"{name}.{stage}.{task} still waits, and its time is over")
+                self.broken(f"task {name}.{stage}.{task} is still waiting, although its backoff has ended")

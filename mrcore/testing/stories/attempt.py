@@ -1,7 +1,7 @@
 """An attempt as a simulated worker runs it: it fetches and checks its inputs, takes some time, and writes an output.
 
-When an attempt begins, its faults are drawn: it fails, hangs, meets a bad record, or is forgotten. It ends once:
-finished, failed, or cancelled by its process.
+An attempt's faults are chosen at random when it starts: it may fail, hang, hit a bad record, or be forgotten by its
+worker. It ends exactly once: it finishes, fails, or is cancelled by its process.
 """
 
 from __future__ import annotations
@@ -29,19 +29,19 @@ if TYPE_CHECKING:
 
 S = 1_000_000_000
 VARYING = "attempt "
-"""The first word of counters that differ between attempts of the same task."""
+"""The prefix of the names of counters that vary between attempts of the same task."""
 
 _FETCH_NS = 20_000_000
 
 
 class SimulatedAttempt:
-    """One attempt in one process.
+    """One attempt running in a simulated worker process.
 
     Attributes:
-        attempt: its name, as on the wire.
-        generation: under which it was started, and under which it reports.
-        end: of the connection on which it was started.
-        name: of its output.
+        attempt: the attempt's ID, as sent on the wire.
+        generation: the worker generation under which the attempt reports.
+        end: the worker's end of the connection on which the attempt was started.
+        name: the name of the attempt's output.
     """
 
     __slots__ = (
@@ -61,13 +61,13 @@ class SimulatedAttempt:
         self._spec = SPEC.decode(message.spec)
         self._skip = [number_at(position) for position in message.skip]
         self._known: dict[Key, fields.InputFile] = {}
-        self._fetches: dict[Key, Fetch] = {}  # of these, those that are on their way
+        self._fetches: dict[Key, Fetch] = {}  # the inputs that are still being fetched
         self._got: dict[Key, bytes] = {}
         self._work_ns = self._spec.duration_ns * plan.slowness
-        self._started_ns = -1  # when it had its inputs
-        drawn = rng.random()
-        self._failure = rng.choice(plan.failures) if drawn < plan.fails else None
-        self._hangs = plan.fails <= drawn < plan.fails + plan.hangs
+        self._started_ns = -1  # when all inputs had arrived; -1 until then
+        roll = rng.random()
+        self._failure = rng.choice(plan.failures) if roll < plan.fails else None
+        self._hangs = plan.fails <= roll < plan.fails + plan.hangs
         self._forgets = rng.random() < plan.forgets
         self._timer: Timer | None = None
         self._is_over = False
@@ -76,7 +76,7 @@ class SimulatedAttempt:
             self._work()
 
     def add_inputs(self, inputs: Iterable[fields.InputFile]) -> None:
-        """Takes in where inputs are; of one task the last word counts."""
+        """Starts fetching the given inputs. A later location of a task's output replaces an earlier one."""
         process = self._process
         for file in inputs:
             job, stage, task, _ = parse_output_name(file.name)
@@ -94,14 +94,14 @@ class SimulatedAttempt:
             self._after(_FETCH_NS, self._fetch)
 
     def stop(self) -> None:
-        """Ends the attempt: it does nothing any more."""
+        """Stops the attempt and cancels its pending timer."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         self._is_over = True
 
     def progress_bytes(self, now_ns: int) -> int:
-        """The progress that the worker reports."""
+        """Returns the progress to report: half is for fetching and half for computing, unless the worker lies."""
         if self._process.plan.false_progress:
             self._process.count("false_progress")
             return self._process.rng.choice((0, 1, self._spec.input_bytes, fields.INT64_MAX))
@@ -113,34 +113,35 @@ class SimulatedAttempt:
         return self._spec.input_bytes * done_ns // (2 * self._work_ns)
 
     def bad_record(self) -> bytes:
-        """The record that it will fail on, as the scheduler names it; empty: there is none."""
+        """Returns the scheduler's name for the record that this attempt will fail on, or empty bytes."""
         bad = [number for number in self._spec.bad if number not in self._skip]
         return record_name(position_of(bad[0])) if bad else b""
 
     def _after(self, delay_ns: int, callback: Callable[[], None]) -> None:
+        """Schedules the attempt's next step after a delay."""
         self._timer = self._process.after(delay_ns, self._go_on, callback)
 
     def _go_on(self, callback: Callable[[], None]) -> None:
-        if not self._is_over:  # while its process was stalled, perhaps
+        if not self._is_over:  # it may have been stopped while its process was stalled
             self._timer = None
             callback()
 
     def _fetch(self) -> None:
-        """Takes what has come of the inputs, and reports those that do not come."""
+        """Advances all input fetches, reports those that fail, and starts computing once all are complete."""
         process = self._process
         now_ns = self._process.world.clock.now_ns
         failed = False
         for key, fetch in list(self._fetches.items()):
-            found = fetch.step(now_ns)
-            if isinstance(found, bytes):
-                self._got[key] = found
+            result = fetch.step(now_ns)
+            if isinstance(result, bytes):
+                self._got[key] = result
                 del self._fetches[key]
-            elif found is not None:
+            elif result is not None:
                 failed = True
-                process.count(f"fetch_{found.value}")
+                process.count(f"fetch_{result.value}")
                 file = fetch.file
                 holder = file.addresses[0].partition(":")[0] if file.addresses else None
-                process.say(wire.OutputLost(self.generation, file.name, found, holder), self.end)
+                process.say(wire.OutputLost(self.generation, file.name, result, holder), self.end)
         if len(self._got) == self._total:
             self._work()
         elif failed and process.rng.random() < 0.1:
@@ -150,6 +151,7 @@ class SimulatedAttempt:
             self._after(max(1, next_ns - now_ns), self._fetch)
 
     def _work(self) -> None:
+        """Starts the compute phase by scheduling the attempt's completion or its injected fault."""
         process = self._process
         work_ns = self._work_ns
         self._started_ns = process.world.clock.now_ns
@@ -175,6 +177,7 @@ class SimulatedAttempt:
         self._fail(FailureClass.USER_CODE, position_of(bad))
 
     def _finish(self) -> None:
+        """Computes and writes the output, then reports success or a disk error to the coordinator."""
         process = self._process
         data, counters = compute(self._spec, self._got, self._skip)
         number = self.attempt.attempt
@@ -187,16 +190,17 @@ class SimulatedAttempt:
             self._fail(FailureClass.DISK_FULL if is_full else FailureClass.LOST_WORKER)
             return
         if not process.alive:
-            return  # its machine lost its power in the midst of it
-        check = encode_check(xxhash.xxh3_64_intdigest(data))
+            return  # the machine lost power during the write
+        checksum = encode_check(xxhash.xxh3_64_intdigest(data))
         if self._known and process.rng.random() < process.plan.false_losses:
             victim = process.rng.choice(list(self._known.values()))
             process.after(process.rng.randint(1, 8 * S), process.report_false_loss, victim.name, self.generation)
         process.finished(self)
-        message = wire.AttemptFinished(self.attempt, self.generation, self.name, len(data), check, counters)
+        message = wire.AttemptFinished(self.attempt, self.generation, self.name, len(data), checksum, counters)
         process.say(message, self.end)
 
     def _fail(self, failure: FailureClass, record: fields.RecordPosition | None = None) -> None:
+        """Ends the attempt and reports its failure to the coordinator."""
         process = self._process
         process.count(f"fail_{failure.value}")
         process.finished(self)

@@ -1,8 +1,8 @@
-"""The client of a simulated cluster: submits jobs until the coordinator knows them, cancels some, and ends the others.
+"""The client of a simulated cluster: submits, resubmits, cancels and releases jobs.
 
-A coordinator that crashed may have forgotten what it had not yet made durable, so the client submits again when another
-one has started. A job that others read is held until all of these have ended: then the client no longer holds it, if it
-wants its outputs, and cancels it otherwise.
+A crashed coordinator may lose requests that were not durable yet, so the client repeats them after each restart. A job
+that other jobs read is held open until they have all ended. The client then releases it if it wants the job's outputs,
+and cancels it otherwise.
 """
 
 from __future__ import annotations
@@ -26,23 +26,23 @@ class Client:
     """Submits and cancels the jobs of a scenario.
 
     Args:
-        clock: of the world.
-        node: of the coordinator.
-        jobs: by name.
+        clock: the simulation's clock.
+        node: the coordinator's node.
+        jobs: the job plans, by name.
     """
 
     def __init__(self, clock: Clock, node: CoordinatorNode, jobs: dict[str, JobPlan]) -> None:
         self._clock = clock
         self._node = node
         self._jobs = jobs
-        self._wanted: dict[str, JobOptions] = {}  # jobs that were submitted, with the options of the last time
+        self._wanted: dict[str, JobOptions] = {}  # the submitted jobs, with their latest options
         self._unwanted: dict[str, None] = {}  # jobs that were cancelled
         self._released: dict[str, None] = {}  # jobs that are no longer held
         node.when_started = self._repeat
         node.when_ended = self._release_soon
 
     def schedule(self) -> None:
-        """Plans all that the client does."""
+        """Schedules all submissions and cancellations of the scenario."""
         for job in self._jobs.values():
             self._clock.at(job.submit_ns, self._submit, job.name)
             for again_ns, options in job.again:
@@ -51,21 +51,31 @@ class Client:
                 self._clock.at(job.cancel_ns, self._cancel, job.name)
 
     def _submit(self, job: str, options: JobOptions | None = None) -> None:
-        """Submits a job, perhaps with other options than the last time; one that reads others comes after them."""
-        known = self._wanted.get(job)
+        """Submits a job, optionally with new options. Its first submission waits for the jobs that it reads."""
+        previous_options = self._wanted.get(job)
         plan = self._jobs[job]
         node = self._node
-        if known is None and not self._knows(plan.reads):
+        if previous_options is None and not self._knows(plan.reads):
             self._clock.after(S, self._submit, job, options)
             return
-        said = options or known or plan.options
-        said = msgspec.structs.replace(said, hold=said.hold and job not in self._released)
-        self._wanted[job] = said
-        node.count("submit" if known is None else "submit_again" if said == known else "submit_changed")
-        node.ask(lambda it: it.submit(job, plan.stages, said, b"%d" % plan.tasks[0][0].seed, node.now_ns))
+        new_options = options or previous_options or plan.options
+        new_options = msgspec.structs.replace(new_options, hold=new_options.hold and job not in self._released)
+        self._wanted[job] = new_options
+        node.count(
+            "submit"
+            if previous_options is None
+            else "submit_again"
+            if new_options == previous_options
+            else "submit_changed"
+        )
+        node.ask(
+            lambda coordinator: coordinator.submit(
+                job, plan.stages, new_options, b"%d" % plan.tasks[0][0].seed, node.now_ns
+            )
+        )
 
     def _knows(self, jobs: Iterable[str]) -> bool:
-        """Whether the coordinator knows these jobs, or has refused them."""
+        """Returns whether the coordinator has admitted or rejected all of these jobs."""
         coordinator = self._node.coordinator
         return coordinator is not None and all(
             job in coordinator.scheduler.ledger.jobs or self._node.outcome(job) for job in jobs
@@ -73,19 +83,19 @@ class Client:
 
     def _cancel(self, job: str) -> None:
         node = self._node
-        if job not in self._wanted:  # it waits for those that it reads
+        if job not in self._wanted:  # not submitted yet: it is waiting for the jobs that it reads
             self._clock.after(S, self._cancel, job)
             return
         self._unwanted[job] = None
         node.count("cancel")
-        node.ask(lambda it: it.cancel(job, node.now_ns))
+        node.ask(lambda coordinator: coordinator.cancel(job, node.now_ns))
 
     def _release_soon(self) -> None:
-        """Ends held jobs when the coordinator has said all that it is about to say."""
+        """Schedules the release of held jobs for after the coordinator's current actions."""
         self._clock.after(0, self._release)
 
     def _release(self) -> None:
-        """Ends held jobs that nobody will read any more."""
+        """Releases or cancels each held job whose readers have all ended."""
         outcome = self._node.outcome
         for job, options in list(self._wanted.items()):
             readers = [other.name for other in self._jobs.values() if job in other.reads]
@@ -98,7 +108,7 @@ class Client:
                     self._cancel(job)
 
     def _repeat(self) -> None:
-        """Tells a coordinator that has just started what it does not know."""
+        """Resends the submissions, cancellations and releases that a restarted coordinator may have lost."""
         coordinator = self._node.coordinator
         assert coordinator is not None
         jobs = coordinator.scheduler.ledger.jobs

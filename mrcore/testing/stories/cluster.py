@@ -1,7 +1,7 @@
 """A cluster in one process: the real coordinator, journal, codecs and handshake; simulated workers, disks and network.
 
-Faults happen until ``Scenario.calm_ns``. Then the network and the disks are good, all workers are honest and start
-anew, and all jobs must end by ``Scenario.bound_ns``. :mod:`story` plays a cluster and says how it ended.
+Faults are injected until ``Scenario.calm_ns``. After that the network and disks are reliable, all workers restart
+without faults, and all jobs must end by ``Scenario.bound_ns``. :mod:`story` runs a cluster and reports the result.
 """
 
 from __future__ import annotations
@@ -29,20 +29,20 @@ S = 1_000_000_000
 
 
 class Cluster:
-    """The nodes of a scenario, in their world.
+    """The coordinator, workers and client of one scenario, in their simulated world.
 
     Args:
-        scenario: what is to happen.
-        heard_by: who hears of what happens, see :class:`context.ClusterContext`.
-        trace: takes the lines.
+        scenario: the workers, jobs and faults to simulate.
+        heard_by: the observer callbacks, by event name; see :class:`context.ClusterContext`.
+        trace: receives the trace lines.
 
     Attributes:
-        scenario, jobs: what is to happen; jobs by name.
-        world: in which the nodes run.
-        hosts, workers: by name.
-        outputs: of tasks.
-        context: that all nodes are given.
-        node: of the coordinator.
+        scenario, jobs: the scenario, and its job plans by name.
+        world: the simulated time, network and disks.
+        hosts, workers: the machines and worker nodes, by name.
+        outputs: the storage of task outputs.
+        context: the state that all nodes share.
+        node: the coordinator's node.
     """
 
     def __init__(
@@ -65,21 +65,21 @@ class Cluster:
 
     @property
     def coordinator(self) -> Coordinator | None:
-        """The coordinator of the present life; None between two lives."""
+        """The running coordinator, or None between a crash and the restart."""
         return self.node.coordinator
 
     @property
     def is_over(self) -> bool:
-        """Whether all jobs have ended, and all that follows from that is done."""
+        """Whether all jobs have ended and the coordinator has no work left."""
         coordinator = self.coordinator
         return coordinator is not None and not coordinator.has_work and all(map(self.outcome, self.jobs))
 
     def outcome(self, job: str) -> str:
-        """The outcome of a job by the ledger; empty while the job runs, and while no coordinator does."""
+        """Returns a job's outcome from the ledger; empty while the job runs or the coordinator is down."""
         return self.node.outcome(job)
 
     def run(self) -> None:
-        """Starts all nodes, and lets everything happen until the story is over or out of time."""
+        """Starts all nodes, and runs the simulation until all jobs have ended or the time limit is reached."""
         scenario = self.scenario
         clock = self.world.clock
         self._start()
@@ -89,6 +89,7 @@ class Cluster:
             clock.run(clock.now_ns + S)
 
     def _start(self) -> None:
+        """Starts the coordinator, and schedules the workers, the jobs and the planned faults."""
         world = self.world
         scenario = self.scenario
         clock = world.clock
@@ -109,7 +110,7 @@ class Cluster:
         world.network.start_faults()
 
     def _calm(self) -> None:
-        """Ends all faults, and starts every worker anew, honest from now on."""
+        """Stops all fault injection, and restarts every worker without faults."""
         world = self.world
         world.calm()
         self.node.calm()

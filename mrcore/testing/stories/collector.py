@@ -1,4 +1,4 @@
-"""The client's hand that fetches final outputs from the workers which hold them, and says when each is published."""
+"""The part of the simulated client that fetches final outputs from workers and reports them as published."""
 
 from __future__ import annotations
 
@@ -24,44 +24,45 @@ class Collector:
     """Fetches the final outputs of all jobs whose client wants them.
 
     Args:
-        context: of the cluster.
-        node: of the coordinator, on whose machine the client is.
-        jobs: by name.
+        context: the state that the cluster's nodes share.
+        node: the coordinator's node, on whose machine the client runs.
+        jobs: the job plans, by name.
     """
 
     def __init__(self, context: ClusterContext, node: CoordinatorNode, jobs: dict[str, JobPlan]) -> None:
         self._context = context
         self._node = node
         self._jobs = jobs
-        self._wanted: dict[str, object] = {}  # by task: what the last word about its output has begun
+        self._wanted: dict[str, object] = {}  # by task: identifies the latest collect() call, so that older ones stop
         node.when_held = self.collect
 
     def collect(self, attempt: AttemptId) -> None:
-        """Begins to fetch an output; a coordinator that has just started says it again."""
+        """Starts fetching a final output, superseding any earlier request, as after a coordinator restart."""
         if self._jobs[attempt.job].is_fetched:
-            begun = object()
-            self._wanted[attempt.task_name] = begun
-            self._context.world.clock.after(0, self._go_on, attempt, begun, None)
+            token = object()
+            self._wanted[attempt.task_name] = token
+            self._context.world.clock.after(0, self._go_on, attempt, token, None)
 
-    def _go_on(self, attempt: AttemptId, begun: object, fetch: Fetch | None) -> None:
+    def _go_on(self, attempt: AttemptId, token: object, fetch: Fetch | None) -> None:
+        """Runs one step of collecting an output, and reschedules itself until it is published, lost or superseded."""
         node = self._node
         outputs = self._context.outputs
         clock = self._context.world.clock
         coordinator = node.coordinator
-        if coordinator is None or self._wanted[attempt.task_name] is not begun or node.outcome(attempt.job):
+        if coordinator is None or self._wanted[attempt.task_name] is not token or node.outcome(attempt.job):
             return
-        if outputs.published(attempt.job, attempt.stage, attempt.task) is not None:  # as it was before a crash, perhaps
+        if outputs.published(attempt.job, attempt.stage, attempt.task) is not None:  # possibly published before a crash
             if outputs.sync_final():
-                node.ask(lambda it: it.published(attempt, node.now_ns))
+                node.ask(lambda current: current.published(attempt, node.now_ns))
             else:
-                clock.after(S, self._go_on, attempt, begun, fetch)
+                clock.after(S, self._go_on, attempt, token, fetch)
             return
-        if coordinator.scheduler.output(attempt) is None:  # lost, perhaps when nobody had to read it
-            node.ask(lambda it: it.report_lost(attempt, LossReason.MISSING, node.now_ns))
+        if coordinator.scheduler.output(attempt) is None:  # lost, possibly while no task needed it
+            node.ask(lambda current: current.report_lost(attempt, LossReason.MISSING, node.now_ns))
             return
         file = coordinator.output(attempt)
-        if file is None:  # its holder has not come back yet
-            clock.after(S, self._go_on, attempt, begun, fetch)
+        if file is None:  # its worker has not reconnected yet
+            clock.after(S, self._go_on, attempt, token, fetch)
             return
         if fetch is None:
             key = key_of(SECRET, attempt.job)
@@ -69,18 +70,18 @@ class Collector:
         elif file != fetch.file:
             fetch.move(file)
         self._take(attempt, fetch)
-        clock.after(max(0, fetch.next_ns - clock.now_ns), self._go_on, attempt, begun, fetch)
+        clock.after(max(0, fetch.next_ns - clock.now_ns), self._go_on, attempt, token, fetch)
 
     def _take(self, attempt: AttemptId, fetch: Fetch) -> None:
-        """Takes a piece. The whole output gets its final name at once; what is wrong is reported."""
+        """Fetches the next piece of an output, then publishes the output if it is complete or reports a failure."""
         node = self._node
         outputs = self._context.outputs
-        found = fetch.step(self._context.world.clock.now_ns)
-        if isinstance(found, LossReason):
+        result = fetch.step(self._context.world.clock.now_ns)
+        if isinstance(result, LossReason):
             node.count("missed")
-            node.ask(lambda it: it.report_lost(attempt, found, node.now_ns))
-        elif found is not None:
+            node.ask(lambda coordinator: coordinator.report_lost(attempt, result, node.now_ns))
+        elif result is not None:
             node.count("collected")
-            with contextlib.suppress(OSError):  # then the next round does it again
-                outputs.write(FINAL, str(attempt), found)
+            with contextlib.suppress(OSError):  # the next step retries
+                outputs.write(FINAL, str(attempt), result)
                 outputs.publish(str(attempt), published_name(attempt.job, attempt.stage, attempt.task))

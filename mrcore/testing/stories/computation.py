@@ -1,8 +1,8 @@
-"""The work of simulated tasks: so small that each job is done twice, once by the cluster and once by the oracle here.
+"""The computation of simulated tasks, cheap enough to run each job twice: on the cluster and sequentially.
 
-An output is a digest, cut into as many pieces as a stage has tasks at most. A task without inputs digests its own name
-and the records that it passed over. A task that reads digests its name and, in the order of their stages and tasks,
-its piece of each output. So a missing, doubled, foreign or stale input changes every byte that follows from it.
+An output is a digest, divided into one piece for each possible reader task. A task without inputs hashes its own name
+and the records that it skipped. A task with inputs hashes its name and its piece of each input, in stage and task
+order. So a missing, duplicated, foreign or stale input changes every output downstream.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ if TYPE_CHECKING:
 
     from mrcore.scheduler.spec import StageSpec
 
-TASKS_MAX = 12  # of a stage
+TASKS_MAX = 12  # per stage
 PIECE_BYTES = 5
-INPUT_BYTES = 1 << 20  # of a task, for its progress
+INPUT_BYTES = 1 << 20  # the nominal input size of a task, for progress reports
 OUTPUT_BYTES = TASKS_MAX * PIECE_BYTES
 
 Key = tuple[int, int] | tuple[str, int, int]
-"""Names an output for a task: by stage and number if it is of the same job, else by job, stage and number."""
+"""Identifies an input: (stage, task) within the same job, or (job, stage, task) for another job's output."""
 
 
 class TaskSpec(msgspec.Struct, frozen=True, array_like=True):
-    """The bytes of a task's specification: what a simulated worker has to know.
+    """The specification of a task, as sent to a simulated worker.
 
     Attributes:
-        seed: of the job.
-        stage, task: which.
-        reads: inputs in their order, as stage and number of tasks.
-        is_final: nobody reads the output: it goes where the listener finds it.
-        records: of the task's own input; 0 if it has none.
-        bad: of these, those that a user's function fails on, by number.
-        input_bytes: of them all, for progress.
-        duration_ns: that an attempt takes on a worker that is not slow, once it has its inputs.
-        reads_steps: further inputs, as job, stage and number of tasks.
+        seed: the job's seed.
+        stage, task: the indexes that identify the task.
+        reads: the input stages in order, as (stage, number of tasks).
+        is_final: whether no stage reads the output, so that it is published as a result of the job.
+        records: the number of records in the task's own input; 0 if it has none.
+        bad: the numbers of the records on which the user function fails.
+        input_bytes: the total input size, for progress reports.
+        duration_ns: how long an attempt takes on a worker of normal speed, once it has its inputs.
+        reads_steps: the input stages of other jobs, as (job, stage, number of tasks).
     """
 
     seed: int
@@ -58,12 +58,12 @@ encode_spec = msgspec.msgpack.Encoder().encode
 
 
 def compute(spec: TaskSpec, inputs: Mapping[Key, bytes], skip: Sequence[int]) -> tuple[bytes, dict[str, int]]:
-    """The output and the counters of a task.
+    """Returns the output and the counters of a task.
 
     Args:
-        spec: of the task.
-        inputs: outputs of earlier tasks; all that it reads.
-        skip: numbers of records to pass over.
+        spec: the task's specification.
+        inputs: the outputs of all tasks that it reads.
+        skip: the numbers of the records to skip.
     """
     digest = hashlib.blake2b(b"%d %d %d" % (spec.seed, spec.stage, spec.task), digest_size=OUTPUT_BYTES)
     digest.update(b" %d" * len(skip) % tuple(sorted(skip)))
@@ -84,27 +84,27 @@ def task_specs(
     bad: Mapping[tuple[int, int], tuple[int, ...]],
     earlier: Mapping[str, Sequence[StageSpec]] = {},
 ) -> list[list[TaskSpec]]:
-    """The tasks of a job, by stage. Durations follow from the seed.
+    """Returns the task specifications of a job, by stage.
 
     Args:
-        seed: of the job.
-        stages: of the job.
-        bad: by stage and task, the numbers of its bad records.
-        earlier: stages of the jobs that it may read.
+        seed: the job's seed, which also determines the task durations.
+        stages: the job's stages.
+        bad: the numbers of the bad records, by stage and task.
+        earlier: the stages of the jobs that this job may read, by job name.
     """
-    read = {index for stage in stages for index in stage.reads}
-    made = []
+    consumed_stages = {index for stage in stages for index in stage.reads}
+    specs = []
     for index, stage in enumerate(stages):
         reads = tuple((source, stages[source].tasks) for source in stage.reads)
         steps = tuple((job, source, earlier[job][source].tasks) for job, source in stage.reads_steps)
-        made.append(
+        specs.append(
             [
                 TaskSpec(
                     seed,
                     index,
                     task,
                     reads,
-                    index not in read,
+                    index not in consumed_stages,
                     0 if reads or steps else 10 + task % 3,
                     bad.get((index, task), ()),
                     INPUT_BYTES,
@@ -114,26 +114,26 @@ def task_specs(
                 for task in range(stage.tasks)
             ]
         )
-    return made
+    return specs
 
 
 def expect(
     tasks: Sequence[Sequence[TaskSpec]], earlier: Mapping[Key, bytes] = {}
 ) -> tuple[dict[tuple[int, int], bytes], dict[str, int]]:
-    """The outputs of a job that succeeded, by stage and task, and its counters: all bad records were skipped.
+    """Runs a job sequentially, skipping all bad records. Returns its outputs by (stage, task), and its counters.
 
     Args:
-        tasks: of the job.
-        earlier: outputs of the jobs that it reads.
+        tasks: the job's task specifications, by stage.
+        earlier: the outputs of the jobs that it reads.
     """
     outputs: dict[tuple[int, int], bytes] = {}
-    known = dict(earlier)
+    inputs = dict(earlier)
     totals: dict[str, int] = {}
     for stage in tasks:
         for spec in stage:
-            output, counters = compute(spec, known, spec.bad)
+            output, counters = compute(spec, inputs, spec.bad)
             outputs[spec.stage, spec.task] = output
-            known[spec.stage, spec.task] = output
+            inputs[spec.stage, spec.task] = output
             for name, count in counters.items():
                 totals[name] = totals.get(name, 0) + count
     return outputs, totals

@@ -1,4 +1,4 @@
-"""The things that all nodes of a simulated cluster share: the world, the outputs of tasks, and the witnesses."""
+"""The state that all nodes of a simulated cluster share: the world, the task outputs, and the observers."""
 
 from __future__ import annotations
 
@@ -17,26 +17,26 @@ COORDINATOR = "coordinator"
 """The name of the coordinator's node."""
 
 TOKEN = b"a token of the simulator"
-"""With this the coordinator and its workers prove who they are."""
+"""The token with which the coordinator and its workers authenticate."""
 
 SECRET = b"a secret of the simulator"
-"""The coordinator makes the keys of jobs from it."""
+"""The secret from which the coordinator derives each job's key."""
 
 BEGAN_NS = 1_772_000_000_000_000_000
-"""The time since 1970 at which stories begin: a day in February 2026."""
+"""The wall-clock time at which simulations start: a day in February 2026."""
 
 WRONG_NS_MAX = 200_000_000
-"""By how much the time of a machine is wrong at most, either way. Its stamps have that time."""
+"""The maximum error, in either direction, of the wall clock from which a machine takes its timestamps."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ClusterContext:
-    """Every node of a cluster is given this.
+    """The state that every node of a simulated cluster receives.
 
     Attributes:
-        world: in which the nodes run.
-        outputs: of tasks.
-        heard_by: by the name of an event, such as ``on_started``, the functions that are called when it happens.
+        world: the simulated time, network and disks.
+        outputs: the storage of task outputs.
+        heard_by: the observer callbacks, by event name, such as ``on_started``.
     """
 
     world: World
@@ -45,13 +45,13 @@ class ClusterContext:
     _clocks: dict[str, ProcessClock] = dataclasses.field(default_factory=dict)
 
     def clock_of(self, machine: str) -> ProcessClock:
-        """Returns what gives the stamps of a machine, through all lives of its nodes."""
+        """Returns a machine's hybrid clock, which has a random skew and survives restarts of its nodes."""
         if machine not in self._clocks:
-            wrong_ns = self.world.rng_of(f"stamps {machine}").randint(-WRONG_NS_MAX, WRONG_NS_MAX)
-            self._clocks[machine] = ProcessClock(lambda: BEGAN_NS + self.world.clock.now_ns + wrong_ns)
+            skew_ns = self.world.rng_of(f"stamps {machine}").randint(-WRONG_NS_MAX, WRONG_NS_MAX)
+            self._clocks[machine] = ProcessClock(lambda: BEGAN_NS + self.world.clock.now_ns + skew_ns)
         return self._clocks[machine]
 
     def tell(self, name: str, *args: object) -> None:
-        """Calls all functions that are to hear of an event."""
-        for hear in self.heard_by[name]:
-            hear(*args)
+        """Calls all observer callbacks that are registered for an event name."""
+        for callback in self.heard_by[name]:
+            callback(*args)
