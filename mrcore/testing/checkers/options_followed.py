@@ -44,7 +44,8 @@ class OptionsFollowed(Promise):
             self.broken(f"a speculative attempt was started, although its job disables speculation: {action}")
         twins = model.of_task.get(run.id[:3], [])
         if len(twins) != 1 or twins[0].worker is run.worker:
-            self.broken(f"{action} is the second of {[(twin.id, twin.worker.name) for twin in twins]}")
+            placements = [(twin.id, twin.worker.name) for twin in twins]
+            self.broken(f"a speculative attempt needs one original on another worker, found {placements}: {action}")
         speculative_count = sum(other.is_speculative and other.id.job == run.id.job for other in model.runs.values())
         if speculative_count >= max(1, job.running * self.cluster.scenario.config.speculation_percent // 100):
             self.broken(

@@ -55,7 +55,7 @@ class ResumedRightly(Promise):
                 continue
             if self._counts(attempt):
                 if attempt in stopped:
-                    self.broken(f"{event.worker} is to remove the output of {attempt}, which counts")
+                    self.broken(f"committed attempt {attempt} was cancelled, so {event.worker} would delete its output")
             elif attempt not in stopped and not self._succeeded(attempt.job):
                 self.broken(f"{event.worker} still runs {attempt}, which the coordinator neither resumed nor cancelled")
             elif attempt[:3] in started_tasks and self._is_fresh(attempt, event):

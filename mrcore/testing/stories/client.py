@@ -61,13 +61,10 @@ class Client:
         new_options = options or previous_options or plan.options
         new_options = msgspec.structs.replace(new_options, hold=new_options.hold and job not in self._released)
         self._wanted[job] = new_options
-        node.count(
-            "submit"
-            if previous_options is None
-            else "submit_again"
-            if new_options == previous_options
-            else "submit_changed"
-        )
+        if previous_options is None:
+            node.count("submit")
+        else:
+            node.count("submit_again" if new_options == previous_options else "submit_changed")
         node.ask(
             lambda coordinator: coordinator.submit(
                 job, plan.stages, new_options, b"%d" % plan.tasks[0][0].seed, node.now_ns
