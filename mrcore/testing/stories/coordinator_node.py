@@ -1,8 +1,8 @@
 """The coordinator's node: the real coordinator on a simulated disk and network, which crashes and restarts.
 
-The node also keeps the jobs' tasks and outputs (:class:`mrcore.executors.coordinator.dispatch.Jobs`). What happens is
-counted as ``coordinator.KIND``, for the kinds in :data:`KINDS`, and the rows of the scheduler's tables as
-``row.TABLE.STATE.EVENT``.
+The node also provides the jobs' task specifications and publishes their outputs
+(:class:`mrcore.executors.coordinator.dispatch.Jobs`). For coverage, its events are counted as ``coordinator.KIND``, for
+the kinds in :data:`KINDS`, and the scheduler's state transitions as ``row.TABLE.STATE.EVENT``.
 """
 
 from __future__ import annotations
@@ -45,31 +45,31 @@ KINDS = (
     "unheard_records", "compact", "submit", "submit_again", "submit_changed", "cancel", "release", "refuse_job",
     "collected", "missed",
 )  # fmt: skip
-"""All that is counted, each as ``coordinator.KIND``."""
+"""The events that are counted for coverage, each as ``coordinator.KIND``."""
 
 
 class LostRecordsError(AssertionError):
-    """A coordinator opened its journal and did not find what was durable."""
+    """A restarted coordinator's journal lacks records that had been durable."""
 
 
 class _StoppedError(BaseException):
-    """The process ends between two actions."""
+    """Simulates a crash of the coordinator's process between two actions."""
 
 
 class CoordinatorNode(Observer):
-    """The coordinator through all its lives.
+    """Runs the coordinator in the simulation, and restarts it after each crash.
 
     Args:
-        context: of the cluster.
-        scenario: how the coordinator is configured, and which jobs there are.
+        context: the state that the cluster's nodes share.
+        scenario: the coordinator's configuration and the jobs.
 
     Attributes:
-        coordinator: of the present life, or None.
+        coordinator: the running coordinator, or None while it is down.
         history: all records that were ever durable.
-        told: job, outcome and error, each time that the coordinator said how a job ended.
-        when_started: is called when a life has begun.
-        when_held: is called with the attempt when a final output is committed and on a worker's disk.
-        when_ended: is called when the coordinator says that a job has ended.
+        told: (job, outcome, error) for each time that the coordinator reported the end of a job.
+        when_started: called after each start of the coordinator.
+        when_held: called with the attempt when a final output is committed on a worker's disk.
+        when_ended: called when the coordinator reports that a job has ended.
     """
 
     def __init__(self, context: ClusterContext, scenario: Scenario) -> None:
@@ -83,26 +83,28 @@ class CoordinatorNode(Observer):
         self.when_held: Callable[[AttemptId], None] = lambda attempt: None
         self.when_ended: Callable[[], None] = lambda: None
         self._held: set[AttemptId] = set()  # outputs that were committed on disks of workers, and not published yet
-        self._refused: dict[str, str] = {}  # jobs that were never admitted, and the outcome that was told
-        self.disk = self._world.disk("journal", rots=lambda path: False)  # with a damaged journal it does not start
-        self._rng = self._world.rng_of("office")  # the name decides the numbers: a new one would change all stories
+        self._refused: dict[str, str] = {}  # the jobs that were never admitted, with their reported outcome
+        # No bit flips: the coordinator cannot start from a corrupt journal.
+        self.disk = self._world.disk("journal", rots=lambda path: False)
+        # The name is part of the seed, so changing it would change every simulation.
+        self._rng = self._world.rng_of("office")
         self.coordinator: Coordinator | None = None
         self._directory: SimulatedDirectory | None = None
         self._life = 0
-        self._generation = 0  # of the journal, when it was last heard of
-        self._base = 0  # records of the history that its snapshot stands for
-        self._actions_left = -1  # until the process ends between two of them; below zero: it does not
-        self._flushing = False  # a flush is due
-        self._cut_off: dict[str, Session] = {}  # by worker, the last session of this life that broke
+        self._generation = 0  # the journal's last known generation
+        self._base = 0  # the number of records in the history that the journal's snapshot covers
+        self._actions_left = -1  # the actions left until an injected crash; negative if none is planned
+        self._flushing = False  # whether a flush is scheduled
+        self._cut_off: dict[str, Session] = {}  # each worker's last broken session with the current coordinator
         self._clock = NodeClock(self._world.clock)
 
     @property
     def now_ns(self) -> int:
-        """The time by the clock of the present life."""
+        """The time on the current coordinator's clock."""
         return self._clock.now_ns
 
     def start(self) -> None:
-        """Starts a coordinator, if none runs; one that cannot start is started again."""
+        """Starts a coordinator unless one is running. A failed start is retried later."""
         if self.coordinator is not None:
             return
         self._life += 1
@@ -115,6 +117,7 @@ class CoordinatorNode(Observer):
         self._tick(self._life)
 
     def _open(self) -> None:
+        """Creates the coordinator, which recovers from the journal, and notifies the observers and the client."""
         scenario = self._scenario
         settings = Settings(
             TOKEN,
@@ -131,10 +134,11 @@ class CoordinatorNode(Observer):
         self.when_started()
 
     def crash(self, kind: str) -> None:
-        """Ends this life.
+        """Kills the coordinator and schedules its restart.
 
         Args:
-            kind: how: ``process``, ``machine``, ``power`` (its disk has just lost it) or ``between`` (two actions).
+            kind: ``process``, ``machine``, ``power`` (a power failure during a disk operation) or ``between`` (a crash
+                between two actions).
         """
         is_silent = kind in ("machine", "power")
         self.count(f"crash_{kind}")
@@ -153,7 +157,7 @@ class CoordinatorNode(Observer):
         self._world.clock.after(pause_ns, self.start)
 
     def schedule_crash(self, kind: str) -> None:
-        """Lets this life end: now, or in one of the next operations of its disk, or of its next actions."""
+        """Crashes the coordinator now, during an upcoming disk operation, or before an upcoming action."""
         if kind == "power":
             self.disk.cut_power_after(self._rng.randrange(8))
         elif kind == "between":
@@ -162,29 +166,29 @@ class CoordinatorNode(Observer):
             self.crash(kind)
 
     def calm(self) -> None:
-        """Ends the faults that are not the world's."""
+        """Cancels a planned crash between actions, the only fault that the world does not control."""
         self._actions_left = -1
 
     def count(self, kind: str) -> None:
-        """Counts what happened."""
+        """Increments the coverage counter ``coordinator.KIND``."""
         self._world.coverage.add(f"coordinator.{kind}")
 
     def count_rows(self) -> None:
-        """Counts the transitions of the present life, if there is one."""
+        """Adds the running scheduler's state transitions, if any, to the coverage counters."""
         if self.coordinator is not None:
             for name, machine in self.coordinator.scheduler.machines.items():
                 for row, count in zip(machine.table.rows, machine.fired, strict=True):
                     self._world.coverage.add(f"row.{name}.{row.source}.{row.event}", count)
 
     def outcome(self, job: str) -> str:
-        """The outcome of a job by the ledger; empty while the job runs, and while no coordinator does."""
+        """Returns a job's outcome from the ledger; empty while the job runs or the coordinator is down."""
         if job in self._refused:
             return self._refused[job]
-        known = self.coordinator.scheduler.ledger.jobs.get(job) if self.coordinator is not None else None
-        return known.outcome if known is not None else ""
+        entry = self.coordinator.scheduler.ledger.jobs.get(job) if self.coordinator is not None else None
+        return entry.outcome if entry is not None else ""
 
     def ask(self, call: Callable[[Coordinator], None]) -> bool:
-        """Lets the coordinator do something and make it durable; False, if that ended its life."""
+        """Runs a call on the coordinator and flushes its journal. Returns False if it is down or crashes."""
         coordinator = self.coordinator
         if coordinator is None:
             return False
@@ -192,7 +196,7 @@ class CoordinatorNode(Observer):
         return self.coordinator is coordinator
 
     def process_ended(self, worker: str, record: bytes) -> None:
-        """Tells the coordinator, as a parent does, that a worker's process is dead, and which record it was reading."""
+        """Reports a worker's death and the record that it was reading, as its parent process would."""
         coordinator = self.coordinator
         sessions = list(coordinator._dispatcher.sessions.get(worker, ())) if coordinator is not None else []
         if worker in self._cut_off:
@@ -209,7 +213,7 @@ class CoordinatorNode(Observer):
     # How the coordinator is called
 
     def _run(self, call: Callable[..., object], *args: Any) -> None:
-        """Calls the coordinator; an error ends this life."""
+        """Calls the coordinator, turning an injected fault or an error into a simulated crash."""
         try:
             call(*args)
         except PowerCutError:
@@ -221,16 +225,18 @@ class CoordinatorNode(Observer):
             self._world.say(COORDINATOR, "failed", type(error).__name__)
             self.crash("process")
 
-    def _tick(self, life: int) -> None:
-        if life != self._life:
+    def _tick(self, incarnation: int) -> None:
+        """Runs the coordinator's periodic tick and schedules the next, until this incarnation crashes."""
+        if incarnation != self._life:
             return
         if self.coordinator is not None:
             self._run(self.coordinator.tick, self.now_ns)
             self._flush_soon()
-        if life == self._life:
-            self._clock.after(self._scenario.config.tick_ns, self._tick, life)
+        if incarnation == self._life:
+            self._clock.after(self._scenario.config.tick_ns, self._tick, incarnation)
 
     def _flush_soon(self) -> None:
+        """Flushes the coordinator's pending work, immediately or after a random delay that batches events."""
         coordinator = self.coordinator
         if coordinator is None:
             return
@@ -244,18 +250,19 @@ class CoordinatorNode(Observer):
         else:
             self._flush(self._life)
 
-    def _flush(self, life: int) -> None:
-        if life == self._life and self.coordinator is not None:
+    def _flush(self, incarnation: int) -> None:
+        """Flushes the coordinator's pending work, unless it has crashed since the flush was scheduled."""
+        if incarnation == self._life and self.coordinator is not None:
             self._flushing = False
             self._run(self.coordinator.flush, self.now_ns)
 
     def _accept(self, end: End) -> _Receiver:
         return _Receiver(self, end)
 
-    # Calls of the coordinator, which asks for tasks and gives outputs their names (dispatch.Jobs)
+    # Callbacks through which the coordinator gets tasks and publishes outputs (dispatch.Jobs)
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
-        """The specification of a task, for its workers."""
+        """Returns the encoded specification of a task, for the worker that runs it."""
         return encode_spec(self._tasks[job][stage][task])
 
     def publish_output(self, attempt: AttemptId) -> None:
@@ -267,11 +274,11 @@ class CoordinatorNode(Observer):
         self._context.outputs.publish(str(attempt), published_name(attempt.job, attempt.stage, attempt.task))
 
     def discard_output(self, attempt: AttemptId) -> None:
-        """Removes the output of an attempt that does not count."""
+        """Removes an unused attempt's output from the shared disk."""
         self._context.outputs.remove(str(attempt))
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Must not happen, because simulated workers report no local faults."""
+        """Raises AssertionError: simulated workers report no local faults, so no job may be interrupted."""
         raise AssertionError(f"job {job} was interrupted by {attempt}: {error}")
 
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
@@ -283,30 +290,31 @@ class CoordinatorNode(Observer):
             self._refused[job] = outcome
         self.when_ended()
 
-    # Calls of the coordinator, which says what it does (Observer)
+    # Callbacks through which the coordinator reports its activity (Observer)
 
     def on_recovered(self, recovery: Recovery, scheduler: Scheduler) -> None:
-        """Checks that the journal holds all that was ever durable; it may hold more."""
-        if recovery.generation > self._generation:  # compacted, whether or not it lived to say so
+        """Checks that the recovered journal starts with all records that were durable; it may hold more."""
+        # The journal was compacted, but a crash may have prevented the report.
+        if recovery.generation > self._generation:
             self._base = len(self.history) if self._generation else 0
             self._generation = recovery.generation
-        known = self.history[self._base :]
-        found = [decode_record(record) for record in recovery.records]
-        if found[: len(known)] != known:
-            raise LostRecordsError(f"{len(known)} records were durable, and {len(found)} are there")
+        expected = self.history[self._base :]
+        recovered = [decode_record(record) for record in recovery.records]
+        if recovered[: len(expected)] != expected:
+            raise LostRecordsError(f"{len(expected)} records were durable, and {len(recovered)} are there")
         if recovery.records or recovery.snapshot is not None:
             self.count("recovered")
-        for record in found[len(known) :]:
+        for record in recovered[len(expected) :]:
             self.count("unheard_records")
             self._remember(record)
         self._context.tell("on_recovered", recovery, scheduler)
 
     def on_event(self, event: Event, now_ns: int) -> None:
-        """Passes it on."""
+        """Forwards a scheduler event to the observers."""
         self._context.tell("on_event", event, now_ns)
 
     def on_answered(self, event: Event, actions: Sequence[Action], now_ns: int) -> None:
-        """Passes it on."""
+        """Forwards an event and the scheduler's resulting actions to the observers."""
         self._context.tell("on_answered", event, actions, now_ns)
 
     def on_record_durable(self, record: Record) -> None:
@@ -314,7 +322,7 @@ class CoordinatorNode(Observer):
         self._remember(record)
 
     def on_action(self, action: Action, now_ns: int) -> None:
-        """Passes it on, or ends this life between two actions."""
+        """Forwards an action to the observers, unless an injected crash is due before it."""
         if self._actions_left >= 0:
             self._actions_left -= 1
             if self._actions_left < 0:
@@ -322,20 +330,21 @@ class CoordinatorNode(Observer):
         self._context.tell("on_action", action, now_ns)
 
     def on_compacted(self, snapshot: bytes) -> None:
-        """Counts it, and notes which records the snapshot stands for."""
+        """Records that a snapshot now covers the whole history, and notifies the observers."""
         self.count("compact")
         self._base = len(self.history)
         self._generation += 1
         self._context.tell("on_compacted", snapshot)
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
-        """Notes the error; a worker that proved its name makes none."""
+        """Records a peer's protocol or authentication error, which an authenticated worker must never cause."""
         self.count("peer_error")
         self._world.say(COORDINATOR, "refuses", worker, str(error))
-        assert not worker, f"{worker}: {error}"
+        assert not worker, f"authenticated worker {worker} violated the protocol: {error}"
         self._context.tell("on_peer_error", worker, error)
 
     def _remember(self, record: Record) -> None:
+        """Appends a durable record to the history and the trace, and notifies the observers."""
         self.history.append(record)
         if isinstance(record, AttemptCommitted) and record.holder:
             self._held.add(record.id)
@@ -346,7 +355,7 @@ class CoordinatorNode(Observer):
 
 
 class _Receiver:
-    """The node's side of a connection."""
+    """Passes the events of one simulated connection to the coordinator that accepted it."""
 
     def __init__(self, node: CoordinatorNode, end: End) -> None:
         self._node = node
@@ -358,17 +367,17 @@ class _Receiver:
             self._session = node.coordinator.accept(end, node.now_ns)
 
     def on_connected(self, end: End) -> None:
-        """Is not called: this side listens, and the other one connected."""
+        """Does nothing: only the side that initiates a connection gets this call."""
 
     def on_bytes(self, end: End, data: bytes) -> None:
-        """Gives the coordinator the bytes of a worker."""
+        """Passes bytes from a worker to the coordinator."""
         node = self._node
         if self._life == node._life and node.coordinator is not None and self._session is not None:
             node._run(node.coordinator.receive, self._session, data, node.now_ns)
             node._flush_soon()
 
     def on_closed(self, end: End, why: str) -> None:
-        """Tells the coordinator that the connection is over, and whether it ended in order."""
+        """Notifies the coordinator that the connection has ended, and whether it was closed cleanly."""
         node = self._node
         session = self._session
         if self._life == node._life and node.coordinator is not None and session is not None:

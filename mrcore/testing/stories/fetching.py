@@ -1,9 +1,9 @@
-"""The way of an output from its holder to a reader: it comes in pieces, each of which takes time.
+"""Simulates the transfer of an output from a worker to a reader, in pieces that each take time.
 
-When no more bytes come, because the holder died, stalled or was cut off, or because its port fails, the reader tries
-the other address and goes on at the byte where it was. After a while without any bytes, it reports the output as
-unreachable. It goes on trying, and may be told of another place: all attempts of a task write the same bytes. What
-happens is counted as ``fetch.KIND``.
+The transfer stops if the worker dies, stalls or is partitioned, or if its port fails. The reader then tries the
+worker's other address and resumes at the same offset. After a timeout without any bytes, it reports the output as
+unreachable. It keeps trying and may be given a new location, since all attempts of a task write the same bytes. Events
+are counted for coverage as ``fetch.KIND``.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ S = 1_000_000_000
 _MS = 1_000_000
 
 KINDS = ("broken", "resumed", "moved")
-"""All that is counted: bytes stopped in the middle; they went on; they did so from another address."""
+"""The coverage counters: a transfer was interrupted, it resumed, and it resumed from another address."""
 
 STEP_NS = 150 * _MS
-"""The time of one piece."""
+"""The time that it takes to transfer one piece."""
 _PATIENCE_NS = {"black": 3 * S, "refuse": S}
 _RETRY_NS = 1500 * _MS
 
 
 class Fetch:
-    """One output on its way.
+    """The transfer of one output to a reader.
 
     Args:
-        outputs: where it is.
-        reader: the node that wants it.
-        key: of the job that it belongs to.
-        file: what the reader was told of it.
+        outputs: the storage of task outputs.
+        reader: the name of the fetching node.
+        key: the access key of the output's job.
+        file: the output's name, size, checksum and addresses.
 
     Attributes:
-        file: what the reader was told last.
+        file: the latest description of the output.
         next_ns: when the next step is due.
     """
 
@@ -58,10 +58,10 @@ class Fetch:
         self._at = 0
         self.next_ns = 0
         self._silent_ns = 0
-        self._from = ""  # the address of the last bytes
+        self._from = ""  # the address that the last bytes came from
 
     def move(self, file: InputFile) -> None:
-        """Goes on from another place."""
+        """Continues from a new location, keeping the bytes fetched so far if the checksum is unchanged."""
         if file.check != self.file.check:
             self._data.clear()
         self.file = file
@@ -70,15 +70,15 @@ class Fetch:
         self._silent_ns = 0
 
     def step(self, now_ns: int) -> bytes | LossReason | None:
-        """Takes the next piece. Returns the output when it is whole, or what is wrong with it; None: it goes on."""
+        """Fetches the next piece. Returns the complete output, the reason for a failure, or None if unfinished."""
         if now_ns < self.next_ns:
             return None
         self.next_ns = now_ns + STEP_NS
         file = self.file
         if not file.addresses:
-            found = self._outputs.read_shared(file.name, file.size_bytes + 1)
-            self._data[:] = found or b""
-            return self._check(now_ns) if found is not None else self._fail(now_ns, LossReason.MISSING)
+            data = self._outputs.read_shared(file.name, file.size_bytes + 1)
+            self._data[:] = data or b""
+            return self._check(now_ns) if data is not None else self._fail(now_ns, LossReason.MISSING)
         address = file.addresses[self._at]
         piece = self._outputs.serve(self._reader, address, self._key, file.name, len(self._data))
         if isinstance(piece, str):
@@ -90,7 +90,7 @@ class Fetch:
         return None if piece and len(self._data) < file.size_bytes else self._check(now_ns)
 
     def _note(self, address: str) -> None:
-        """Counts how it went on after a break."""
+        """Records that bytes arrived from an address, counting a resumed transfer for coverage."""
         if self._silent_ns and self._data:
             self._coverage.add("fetch.resumed")
             if address != self._from:
@@ -99,7 +99,7 @@ class Fetch:
         self._silent_ns = 0
 
     def _wait(self, now_ns: int, fault: str) -> LossReason | None:
-        """Tries the other address next, as long as the patience lasts."""
+        """Schedules a retry at the next address. Returns UNREACHABLE once the fault's timeout has passed."""
         if not self._silent_ns:
             self._silent_ns = now_ns
             if self._data:
@@ -109,6 +109,7 @@ class Fetch:
         return self._fail(now_ns, LossReason.UNREACHABLE) if now_ns - self._silent_ns >= _PATIENCE_NS[fault] else None
 
     def _check(self, now_ns: int) -> bytes | LossReason:
+        """Returns the fetched bytes if their size and checksum match; otherwise discards them and returns CORRUPT."""
         data = bytes(self._data)
         file = self.file
         if len(data) == file.size_bytes and encode_check(xxhash.xxh3_64_intdigest(data)) == file.check:
@@ -117,5 +118,6 @@ class Fetch:
         return self._fail(now_ns, LossReason.CORRUPT)
 
     def _fail(self, now_ns: int, reason: LossReason) -> LossReason:
+        """Schedules a later retry and returns ``reason``."""
         self.next_ns = now_ns + _RETRY_NS
         return reason

@@ -1,7 +1,7 @@
-"""The outputs of a simulated worker, as its process knows them: on its own disk, or on the one that all share.
+"""A simulated worker's outputs, which are stored on its own disk or on the shared disk.
 
-The process lists those on its own disk in its heartbeats, and serves them to readers that have the key of their job. A
-new process finds them there, and has no key until the coordinator brings it.
+The worker lists the outputs on its own disk in its heartbeats, and serves them to readers that have the job's key. A
+restarted process finds the files again, but has no keys until the coordinator sends them.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ class HeldFiles:
     """The outputs of one worker.
 
     Args:
-        host: whose disk they are on.
-        worker: its directory has this name.
-        outputs: the disk that all share.
-        keeps: whether new outputs go to its own disk.
+        host: the machine whose disk stores them.
+        worker: the worker's name, which is also the name of its directory.
+        outputs: gives access to the shared disk.
+        keeps: whether new outputs go to the worker's own disk.
     """
 
     def __init__(self, host: Host, worker: str, outputs: Outputs, *, keeps: bool) -> None:
@@ -42,27 +42,27 @@ class HeldFiles:
         self._unlisted: dict[str, None] = {}  # names that no heartbeat of this generation has listed
 
     def begin_anew(self) -> None:
-        """Lists all files in the next heartbeat, because the worker has registered."""
+        """Makes the next heartbeat list all files, as is needed after a registration."""
         self._unlisted = dict.fromkeys(self._names())
 
     def listed(self) -> tuple[HeldFile, ...]:
-        """The files that the next heartbeat adds."""
+        """Returns the files that no heartbeat has listed yet, and marks them as listed."""
         names = self._unlisted
         self._unlisted = {}
-        found = [(name, read_file(self._host.disk, self._directory, name, 1 << 20)) for name in names]
+        contents = [(name, read_file(self._host.disk, self._directory, name, 1 << 20)) for name in names]
         return tuple(
             [
                 HeldFile(name, len(data), encode_check(xxhash.xxh3_64_intdigest(data)))
-                for name, data in found
+                for name, data in contents
                 if data is not None
             ]
         )
 
     def write(self, name: str, data: bytes, is_final: bool) -> None:
-        """Writes an output durably, where it belongs.
+        """Writes an output durably to the worker's own disk or to the shared disk.
 
         Raises:
-            OSError: the disk's; it is not durable.
+            OSError: the disk failed, so the output is not durable.
         """
         if self._keeps:
             self._host.write(self._directory, name, data)
@@ -71,24 +71,24 @@ class HeldFiles:
             self._outputs.write(FINAL if is_final else SHARED, name, data)
 
     def remove(self, name: str) -> None:
-        """Removes an output, wherever it is; one that is not there is no error."""
+        """Removes an output from both disks, ignoring a missing file."""
         self._host.remove(self._directory, name)
         self._outputs.remove(name)
 
     def read(self, name: str, start: int, size: int) -> bytes | None:
-        """Some bytes of an output; None if it is not there."""
+        """Returns up to ``size`` bytes of a local output from offset ``start``, or None if it does not exist."""
         disk = self._host.disk
         if not disk.holds(f"{self._directory}/{name}"):
             return None
         return disk.directory(self._directory.encode()).open(name).read(start, size)
 
     def key(self, job: str) -> bytes:
-        """The key of a job; empty: the worker has none."""
+        """Returns a job's access key, or empty bytes if the worker does not have it."""
         return self._keys.get(job, b"")
 
     def take_keys(self, keys: Iterable[JobKey]) -> None:
-        """Remembers keys of jobs."""
-        self._keys.update((each.job, each.key) for each in keys)
+        """Stores the access keys of jobs."""
+        self._keys.update((job_key.job, job_key.key) for job_key in keys)
 
     def forget(self, job: str) -> None:
         """Removes all files of a job, and its key."""

@@ -1,6 +1,6 @@
-"""Where the outputs of a story's tasks are: on the disk that all machines share, or on that of the worker's machine.
+"""The storage of simulated task outputs: a disk shared by all machines, and the workers' own disks.
 
-Workers write and fetch outputs; the coordinator's machine publishes those that nobody reads, and discards others.
+Workers write and fetch outputs. The coordinator's machine publishes final outputs and discards unused ones.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 
 SHARED = "/shared"
 FINAL = "/final"
-"""Directories of the shared disk: of outputs that later stages read, and of those that are the job's."""
+"""The shared disk's directories for intermediate outputs (``SHARED``) and for a job's final outputs (``FINAL``)."""
 
 PIECE_BYTES = 15
-"""A holder sends so many bytes of an output at a time."""
+"""The number of bytes of an output that a worker sends at a time."""
 
 
 class Holder(Protocol):
-    """A worker's process, which serves the outputs on its machine while it lives and is not stalled.
+    """A worker process, which serves the outputs on its machine while it is alive and not stalled.
 
     Attributes:
-        name: of the worker.
-        addresses: of this process alone.
-        files: that it holds.
+        name: the worker's name.
+        addresses: the data addresses, which are unique to this process.
+        files: the outputs that it holds.
     """
 
     name: str
@@ -43,26 +43,27 @@ class Holder(Protocol):
 
 
 class Outputs:
-    """The outputs of all jobs. When power of the shared disk fails, whoever uses it gets an error.
+    """The outputs of all jobs. A power failure of the shared disk appears to its users as an I/O error.
 
     Attributes:
-        disk: that all machines share.
-        holders: the processes that serve outputs, by the names of their workers.
-        ports: through which they do.
+        disk: the disk that all machines share.
+        holders: the processes that serve outputs, by worker name.
+        ports: the fault state of their data ports.
     """
 
     def __init__(self, world: World) -> None:
         self._network = world.network
         self._coverage = world.coverage
-        self.disk = world.disk("shared", rots=lambda path: path.startswith(SHARED))  # final ones are not read again
+        # No bit flips in final outputs, which are never verified again.
+        self.disk = world.disk("shared", rots=lambda path: path.startswith(SHARED))
         self.holders: dict[str, Holder] = {}
         self.ports = Ports(world)
 
     def write(self, directory: str, name: str, data: bytes) -> None:
-        """Writes a file of the shared disk durably.
+        """Writes a file to the shared disk durably.
 
         Raises:
-            OSError: it is not durable.
+            OSError: the write failed, so the file is not durable.
         """
         try:
             write_durably(self.disk, directory, name, data)
@@ -80,24 +81,24 @@ class Outputs:
                     self._coverage.add("shared.power_cut")
 
     def publish(self, source: str, target: str) -> None:
-        """Gives a final output its name, durably; again, if it has it.
+        """Durably renames an output to its final name. Repeating the call is safe.
 
         Raises:
-            OSError: it may not be durable.
-            AssertionError: it is not there: a committed output is lost.
+            OSError: the rename may not be durable.
+            AssertionError: neither name exists, so a committed output was lost.
         """
         directory = self.disk.directory(FINAL.encode())
         try:
             if self.disk.holds(f"{FINAL}/{source}"):
                 directory.rename(source, target)
             else:
-                assert self.disk.holds(f"{FINAL}/{target}"), f"{source} was committed, and is gone"
+                assert self.disk.holds(f"{FINAL}/{target}"), f"{source} was committed, but its output file is missing"
             directory.sync_directory()
         except PowerCutError:
             self._lose_power()
 
     def published(self, job: str, stage: int, task: int) -> bytes | None:
-        """The output of a task that has its final name, or None."""
+        """Returns a task's published output, or None if it has not been published."""
         return read_file(self.disk, FINAL, published_name(job, stage, task), 1 << 20)
 
     def sync_final(self) -> bool:
@@ -113,17 +114,17 @@ class Outputs:
         return True
 
     def read_shared(self, name: str, size_max: int) -> bytes | None:
-        """An output on the shared disk, which may have its final name; None if it is not there."""
+        """Returns an output from the shared disk, even if it was already published, or None if it is missing."""
         job, stage, task, _ = parse_output_name(name)
-        places = ((SHARED, name), (FINAL, name), (FINAL, published_name(job, stage, task)))
-        found = (read_file(self.disk, directory, each, size_max) for directory, each in places)
-        return next((data for data in found if data is not None), None)
+        locations = ((SHARED, name), (FINAL, name), (FINAL, published_name(job, stage, task)))
+        contents = (read_file(self.disk, directory, file_name, size_max) for directory, file_name in locations)
+        return next((data for data in contents if data is not None), None)
 
     def serve(self, reader: str, address: str, key: bytes, name: str, start: int) -> bytes | str | None:
-        """The next bytes of an output from its holder.
+        """Simulates a reader's request for the next piece of an output from the worker at an address.
 
         Returns:
-            The bytes; None: the holder has no such output; a word, as :data:`ports.KINDS` has them: it does not answer.
+            The bytes, None if the worker has no such output, or a fault from :data:`ports.KINDS` if the request fails.
         """
         holder = self.holders.get(address.partition(":")[0])
         if holder is None or address not in holder.addresses:
@@ -140,11 +141,12 @@ class Outputs:
         return holder.files.read(name, start, PIECE_BYTES)
 
     def _lose_power(self) -> None:
+        """Crashes the shared disk, and raises the I/O error that its user sees."""
         self.disk.crash()
         self._coverage.add("shared.power_cut")
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
 
 def published_name(job: str, stage: int, task: int) -> str:
-    """The final name of an output; no attempt has it."""
+    """Returns the final name of a task's output, which differs from every attempt's name."""
     return f"{job}-{stage}-{task}"

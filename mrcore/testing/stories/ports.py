@@ -1,7 +1,8 @@
-"""The ports where workers serve their outputs. Each worker has two, on two networks, and a port may fail alone.
+"""The data ports of simulated workers. Each worker has two, on separate networks, which can fail independently.
 
-A port that is black answers nothing, and one that refuses says so at once. The worker does not notice, and its
-heartbeats go on. Faults end with the calm of the world. They are counted as ``port.KIND``.
+A failed port either drops all requests (``black``, a black hole) or rejects them immediately (``refuse``). The worker
+does not notice, and keeps sending heartbeats. These faults stop with the world's other faults, and are counted for
+coverage as ``port.KIND``.
 """
 
 from __future__ import annotations
@@ -16,29 +17,29 @@ if TYPE_CHECKING:
 S = 1_000_000_000
 
 KINDS = ("black", "refuse")
-_FIRST = (7000, 8000)  # the numbers of the ports in a worker's first life
+_FIRST = (7000, 8000)  # one per network; the worker's start count is added
 _FAILURE_NS_MAX = 25 * S
 
 
 def addresses_of(worker: str, life: int) -> tuple[str, ...]:
-    """The addresses of a worker's ports; each life has others."""
-    return tuple([f"{worker}:{first + life}" for first in _FIRST])
+    """Returns the addresses of a worker's two ports, which change with its start count ``life``."""
+    return tuple([f"{worker}:{base_port + life}" for base_port in _FIRST])
 
 
 class Ports:
-    """The ports of all workers."""
+    """Injects and tracks the failures of all workers' data ports."""
 
     def __init__(self, world: World) -> None:
         self._world = world
-        self._failing: dict[tuple[str, int], tuple[str, int]] = {}  # by worker and network, how and until when
+        self._failing: dict[tuple[str, int], tuple[str, int]] = {}  # (worker, network) -> (kind of fault, end time)
 
     def start_faults(self, worker: str, interval_ns: int) -> None:
-        """Lets ports of a worker fail now and then, with this mean time between."""
+        """Makes a worker's ports fail at random, with a mean time of ``interval_ns`` between failures."""
         rng = self._world.rng_of(f"ports {worker}")
         self._plan(worker, interval_ns, rng)
 
     def fault(self, address: str) -> str:
-        """What is wrong with a port: one of ``KINDS``, or nothing."""
+        """Returns a port's current fault, one of ``KINDS``, or an empty string if it works."""
         worker, _, port = address.partition(":")
         kind, until_ns = self._failing.get((worker, int(port) // 1000), ("", 0))
         return kind if until_ns > self._world.clock.now_ns and not self._world.is_calm else ""
@@ -47,12 +48,13 @@ class Ports:
         self._world.clock.after(rng.randint(1, 2 * interval_ns), self._fail, worker, interval_ns, rng)
 
     def _fail(self, worker: str, interval_ns: int, rng: random.Random) -> None:
+        """Fails one or both of a worker's ports for a random time, and schedules the next failure."""
         if self._world.is_calm:
             return
         kind = rng.choice(KINDS)
         until_ns = self._world.clock.now_ns + rng.randint(1, _FAILURE_NS_MAX)
         self._world.coverage.add(f"port.{kind}")
         self._world.say(worker, "port", kind)
-        for first in _FIRST if rng.random() < 0.7 else (rng.choice(_FIRST),):
-            self._failing[worker, first // 1000] = (kind, until_ns)
+        for base_port in _FIRST if rng.random() < 0.7 else (rng.choice(_FIRST),):
+            self._failing[worker, base_port // 1000] = (kind, until_ns)
         self._plan(worker, interval_ns, rng)

@@ -1,7 +1,7 @@
-"""A scenario: the machines and jobs of a story, and all faults that are planned for them, drawn from the seed.
+"""Generates a scenario from a seed: the machines, jobs and planned faults of one simulation.
 
-Kinds of faults are switched off for a seed by the toss of a coin (swarm testing: Groce and others, ISSTA 2012). A
-:class:`Scenario` is plain data; :mod:`story` plays it.
+Each kind of fault is disabled for a random half of the seeds (swarm testing: Groce and others, ISSTA 2012). A
+:class:`Scenario` is plain data; :mod:`story` runs it.
 """
 
 from __future__ import annotations
@@ -27,50 +27,50 @@ if TYPE_CHECKING:
     from mrcore.testing.stories.computation import TaskSpec
 
 S = 1_000_000_000
-MEMORY_BYTES = 1 << 20  # of an attempt, in multiples
+MEMORY_BYTES = 1 << 20  # the unit of the memory sizes of attempts and workers
 
 PATH = b"/input"
 
 
 def position_of(number: int) -> RecordPosition:
-    """The position of a record."""
+    """Returns the position of a record in the simulated input file."""
     return RecordPosition(PATH, 100 * number)
 
 
 def number_at(position: RecordPosition) -> int:
-    """The number of the record at a position."""
+    """Returns the number of the record at a position in the simulated input file."""
     return position.offset // 100
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class WorkerPlan:
-    """A worker, and its faults until the calm. Intervals are mean times; 0: never."""
+    """A worker's resources and its injected faults. Intervals are mean times between faults; 0 means never."""
 
     name: str
     host: str
     slots: int
     memory_bytes: int
     keeps_outputs: bool
-    slowness: int = 1  # an attempt takes so many times as long
+    slowness: int = 1  # the factor by which attempts take longer
     dies_ns: int = 0
-    dies_with_machine: bool = False  # now and then
-    stalls_ns: int = 0  # it does nothing for a while, and then goes on as if nothing had been
-    false_progress: bool = False  # its heartbeats say any number of bytes
-    is_zombie: bool = False  # it goes on with attempts after it lost its lease
-    fails: float = 0.0  # of attempts
+    dies_with_machine: bool = False  # whether some deaths take down the whole machine
+    stalls_ns: int = 0  # the interval between pauses, after which the worker continues unaware
+    false_progress: bool = False  # its heartbeats report arbitrary progress
+    is_zombie: bool = False  # it keeps running attempts after losing its lease
+    fails: float = 0.0  # the probability that an attempt fails
     failures: tuple[FailureClass, ...] = MENDABLE
-    hangs: float = 0.0  # of attempts
-    forgets: float = 0.0  # of attempts: they are gone, or have stopped when told to, and it does not report that
-    reregisters_ns: int = 0  # it drops all that it runs and registers anew, on the same connection
-    false_losses: float = 0.0  # of attempts that finish: later it reports a sound input as damaged
-    drains: bool = False  # now and then it asks for no more work, and leaves
-    is_child: bool = False  # its parent tells the coordinator when it has died, and which record it was reading
+    hangs: float = 0.0  # the probability that an attempt hangs
+    forgets: float = 0.0  # the probability that an attempt vanishes, or is cancelled, without a report
+    reregisters_ns: int = 0  # the interval at which it drops all attempts and registers again on the same connection
+    false_losses: float = 0.0  # the probability that a finished attempt later reports a valid input as corrupt
+    drains: bool = False  # it sometimes shuts down gracefully
+    is_child: bool = False  # a parent process reports its death, and the record that it was reading
     build: str = ""
-    port_fails_ns: int = 0  # nobody can fetch its outputs for a while, though its heartbeats come
+    port_fails_ns: int = 0  # the interval between outages of its data ports, during which heartbeats continue
 
 
 def honest(plan: WorkerPlan) -> WorkerPlan:
-    """The same worker without its faults."""
+    """Returns a copy of a worker's plan with all faults disabled."""
     return dataclasses.replace(
         plan,
         slowness=1,
@@ -95,15 +95,15 @@ class JobPlan:
     """A job, when it is submitted, and how it may end.
 
     Attributes:
-        name: of the job.
-        stages, options: as submitted.
-        tasks: what is to be computed.
-        submit_ns: when first.
-        again: when again, known or not, and with which options: the same or others.
-        cancel_ns: when it is cancelled; 0: it is not.
-        outcomes: that it may have, whichever options it is treated by.
-        outputs, counters: of one that succeeds.
-        is_fetched: whether the client wants its outputs; else they are there for other jobs only.
+        name: the job's name.
+        stages, options: the job as first submitted.
+        tasks: the task specifications, by stage.
+        submit_ns: the time of the first submission.
+        again: the time and options of each resubmission, which happens even if the coordinator knows the job.
+        cancel_ns: when the job is cancelled; 0 means never.
+        outcomes: the outcomes that are valid under any of its options.
+        outputs, counters: the expected results if the job succeeds.
+        is_fetched: whether the client wants the outputs; otherwise only other jobs read them.
     """
 
     name: str
@@ -120,27 +120,27 @@ class JobPlan:
 
     @property
     def reads(self) -> tuple[str, ...]:
-        """The jobs whose outputs it reads."""
+        """The names of the jobs whose outputs this job reads."""
         return tuple(dict.fromkeys([job for job, _ in _steps(self.stages)]))
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Scenario:
-    """A plan of a story.
+    """The plan of one simulation.
 
     Attributes:
-        seed: that it was drawn from.
-        config: of the scheduler.
-        workers, jobs: all of them.
-        faults: of clocks, network and disks.
-        crashes: when the coordinator crashes, and how: process, machine, power (inside an operation of its disk) or
-            between (two actions).
-        shared_crashes_ns: when the disk that all share loses its power.
-        batch_ns: the coordinator gathers input for so long at most before it syncs.
-        compact_bytes: of the journal.
+        seed: the seed that the plan was generated from.
+        config: the scheduler's configuration.
+        workers, jobs: the plans of all workers and jobs.
+        faults: the fault rates of clocks, network and disks.
+        crashes: the time and kind of each coordinator crash: process, machine, power (during a disk operation) or
+            between (between two actions).
+        shared_crashes_ns: when the shared disk loses power.
+        batch_ns: the maximum time for which the coordinator batches events before it syncs.
+        compact_bytes: the journal size that triggers a compaction.
         unauthenticated_peers_ns: when unauthenticated peers connect (:mod:`unauthenticated_peer`).
-        calm_ns: when all faults end.
-        bound_ns: when all jobs have ended at the latest.
+        calm_ns: when fault injection stops.
+        bound_ns: the deadline by which all jobs must have ended.
     """
 
     seed: int
@@ -158,7 +158,7 @@ class Scenario:
 
 
 def draw_scenario(seed: int) -> Scenario:
-    """The scenario of a seed."""
+    """Generates the scenario for a seed."""
     rng = random.Random(seed)
     theme = rng.choice(THEMES)
     calm_ns = rng.choice(theme.calm_s) * S
@@ -205,17 +205,19 @@ _WORKER_FAULTS = (
 
 
 def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
+    """Generates the workers of a scenario, each with a random subset of the enabled faults."""
     count = rng.randint(theme.workers_min, 6)
     hosts = rng.randint(1, count)
-    keeps = rng.choice(theme.keeps)
+    local_output_chance = rng.choice(theme.keeps)
     builds = rng.choice(theme.builds)
-    off = {name: name not in theme.on and not _tossed(rng) for name in _WORKER_FAULTS}
+    is_disabled = {name: name not in theme.on and not _tossed(rng) for name in _WORKER_FAULTS}
     failures = tuple([failure for failure in theme.failures if _tossed(rng)]) or theme.failures[:1]
     if rng.random() < theme.bad_input:
         failures += (FailureClass.BAD_INPUT,)
 
     def some(name: str, value: float, chance: float = 0.6) -> float:
-        return value if _tossed(rng, chance) and not off[name] else 0
+        """Returns ``value`` with probability ``chance`` if the named fault is enabled, and otherwise 0."""
+        return value if _tossed(rng, chance) and not is_disabled[name] else 0
 
     return tuple(
         [
@@ -224,7 +226,7 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
                 f"h{number % hosts}",
                 rng.randint(1, 3),
                 rng.choice((4, 8)) * MEMORY_BYTES,
-                rng.random() < keeps,
+                rng.random() < local_output_chance,
                 slowness=int(some("slow", rng.choice(theme.slowness), 0.4)) or 1,
                 dies_ns=int(some("die", rng.choice(theme.dies_s) * S)),
                 dies_with_machine=bool(some("machine", 1, 0.9)),
@@ -255,6 +257,7 @@ def _job(
     calm_ns: int,
     earlier: Sequence[JobPlan],
 ) -> JobPlan:
+    """Generates a random job with its submission times, expected results and valid outcomes."""
     stages = _linked(rng, theme, _stages(rng, theme, sorted({worker.host for worker in workers})), earlier)
     skip_bad_max = rng.choice((0, 0, 1, 3))
     attempts_max = rng.choice(theme.attempts_max)
@@ -277,30 +280,35 @@ def _job(
     outputs, counters = expect(tasks, {(job.name, *key): data for job in earlier for key, data in job.outputs.items()})
     cancel_ns = rng.randrange(1, calm_ns) if rng.random() < theme.cancels else 0
     submit_ns = rng.randrange(calm_ns // 2)
-    if read := [job.submit_ns for job in earlier if any(job.name == name for name, _ in _steps(stages))]:
-        submit_ns = min(max(read) + rng.randrange(calm_ns // 2), calm_ns)  # often when these are done
-    again_ns = [rng.randrange(submit_ns, calm_ns + 20 * S) for _ in range(rng.choice((0, 1, 3)))]
-    again = [
-        (time_ns, _other_options(rng, theme, options, workers) if _tossed(rng) else options) for time_ns in again_ns
+    if source_submit_times := [job.submit_ns for job in earlier if any(job.name == name for name, _ in _steps(stages))]:
+        # Often after the source jobs have finished.
+        submit_ns = min(max(source_submit_times) + rng.randrange(calm_ns // 2), calm_ns)
+    resubmit_times = [rng.randrange(submit_ns, calm_ns + 20 * S) for _ in range(rng.choice((0, 1, 3)))]
+    resubmissions = [
+        (time_ns, _other_options(rng, theme, options, workers) if _tossed(rng) else options)
+        for time_ns in resubmit_times
     ]
+    # Collect the outcomes that are valid under any of the submitted options.
     reads_bad = any(FailureClass.BAD_INPUT in worker.failures for worker in workers)
     outcomes = {"failed"} if reads_bad else set()
-    for treated in (options, *(other for _, other in again)):
-        is_doomed = sum(map(len, bad.values())) > treated.skip_bad_max
-        outcomes |= {"failed"} if is_doomed or treated.attempts_max < 200 else set()
+    for variant in (options, *(other for _, other in resubmissions)):
+        is_doomed = sum(map(len, bad.values())) > variant.skip_bad_max
+        outcomes |= {"failed"} if is_doomed or variant.attempts_max < 200 else set()
         outcomes |= set() if is_doomed else {"succeeded"}
     if cancel_ns:
         outcomes.add("cancelled")
     if any(job.name == name and job.outcomes != ("succeeded",) for job in earlier for name, _ in _steps(stages)):
         outcomes.add("failed")
-    ends = tuple(sorted(outcomes))
-    return JobPlan(name, stages, options, tasks, submit_ns, tuple(again), cancel_ns, ends, outputs, counters)
+    valid_outcomes = tuple(sorted(outcomes))
+    return JobPlan(
+        name, stages, options, tasks, submit_ns, tuple(resubmissions), cancel_ns, valid_outcomes, outputs, counters
+    )
 
 
 def _linked(
     rng: random.Random, theme: Theme, stages: tuple[StageSpec, ...], earlier: Sequence[JobPlan]
 ) -> tuple[StageSpec, ...]:
-    """Lets some stages read stages of earlier jobs."""
+    """Returns the stages, with a random subset changed to read a stage of an earlier job."""
     linked = []
     for stage in stages:
         if earlier and _tossed(rng, theme.links):
@@ -312,12 +320,15 @@ def _linked(
 
 
 def _steps(stages: tuple[StageSpec, ...]) -> list[tuple[str, int]]:
-    """Stages of other jobs that some stages read."""
+    """Returns (job, stage) for each stage of another job that these stages read."""
     return [read for stage in stages for read in stage.reads_steps]
 
 
 def _held(rng: random.Random, job: JobPlan, jobs: Sequence[JobPlan]) -> JobPlan:
-    """The same job, held if others read it. The client may want its outputs, too; if not, it cancels it at the end."""
+    """Returns the job's plan, changed to hold the job open if other jobs read it.
+
+    A coin flip decides whether the client then fetches its outputs, or cancels it at the end.
+    """
     if not any(job.name in other.reads for other in jobs):
         return job
     is_fetched = _tossed(rng)
@@ -332,14 +343,14 @@ def _held(rng: random.Random, job: JobPlan, jobs: Sequence[JobPlan]) -> JobPlan:
 
 
 def _build(rng: random.Random, workers: tuple[WorkerPlan, ...]) -> str:
-    """The build that a job wants: one that some worker has, or any."""
+    """Returns the build that a job requires: a random worker's build, or an empty string for any build."""
     return rng.choice(("", rng.choice(workers).build))
 
 
 def _other_options(
     rng: random.Random, theme: Theme, options: JobOptions, workers: tuple[WorkerPlan, ...]
 ) -> JobOptions:
-    """Other options for a job; some may be the same."""
+    """Returns new random options for resubmitting a job; some may be unchanged."""
     return msgspec.structs.replace(
         options,
         attempts_max=rng.choice((*theme.attempts_max, 5)),
@@ -353,32 +364,32 @@ def _other_options(
 
 
 def _stages(rng: random.Random, theme: Theme, hosts: list[str]) -> tuple[StageSpec, ...]:
-    """A chain, or any graph; every task fits into the smallest worker."""
+    """Generates a job's stages as a chain or a random DAG. Every task fits on the smallest worker."""
     count = rng.randint(theme.stages_min, 4)
     is_chain = _tossed(rng)
     tasks_max = min(TASKS_MAX if count < 3 else 6, theme.tasks_max)
-    made: list[StageSpec] = []
+    stages: list[StageSpec] = []
     for index in range(count):
         if is_chain or index < 2:
             reads: tuple[int, ...] = (index - 1,) if index else ()
         else:
             reads = tuple([source for source in range(index) if _tossed(rng, 0.6)])
         tasks = rng.randint(min(theme.tasks_min, tasks_max), tasks_max)
-        local = not reads and _tossed(rng)
-        made.append(
+        has_locality = not reads and _tossed(rng)
+        stages.append(
             StageSpec(
                 tasks,
                 reads,
                 memory_bytes=rng.choice((0, 1, 4)) * MEMORY_BYTES,
                 task_bytes=rng.choice((0, INPUT_BYTES)),
                 cpu_milli=rng.choice((500, 1000)),
-                hosts=tuple([(rng.choice(hosts),) for _ in range(tasks)]) if local else (),
+                hosts=tuple([(rng.choice(hosts),) for _ in range(tasks)]) if has_locality else (),
                 fetch_from_percent=rng.choice((0, 50, 100)),
             )
         )
-    return tuple(made)
+    return tuple(stages)
 
 
 def bad_record(number: int) -> bytes:
-    """A record as the scheduler names it."""
+    """Returns the scheduler's name for the record with this number."""
     return record_name(position_of(number))

@@ -1,6 +1,6 @@
-"""A story: a cluster plays a scenario, witnesses hear what happens, and a :class:`Story` says how it ended.
+"""Runs one simulation (a "story"): a cluster executes a scenario, observers watch, and a :class:`Story` results.
 
-The laws play stories (``checkers/laws.py``), and so may a test with a :class:`Witness` of its own.
+``checkers/laws.py`` runs simulations with the invariant checkers. A test can pass its own :class:`Witness`.
 """
 
 from __future__ import annotations
@@ -24,40 +24,40 @@ if TYPE_CHECKING:
 
 
 class Witness(Observer):
-    """Hears what happens in a story: what a coordinator says of itself, in all its lives, and what workers do.
+    """Observes a simulation: the events of the coordinator, across its restarts, and those of the workers.
 
-    An exception from a witness ends the story. A coordinator may crash before it has said that a record is durable:
-    then ``on_record_durable`` is called when the next one finds the record, before ``on_recovered``.
+    An exception from an observer aborts the simulation. A coordinator may crash before it reports a record as durable.
+    ``on_record_durable`` is then called when the next coordinator finds the record, before ``on_recovered``.
 
     Attributes:
-        cluster: that it watches.
+        cluster: the observed cluster.
     """
 
     cluster: Cluster
 
     def on_started(self, coordinator: Coordinator) -> None:
-        """A life of the coordinator has begun, and its first actions are carried out."""
+        """Called when a coordinator has started and performed its first actions."""
 
     def on_attempt_started(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
-        """A worker has started an attempt, which is in ``process.runs``."""
+        """Called when a worker has started an attempt and added it to ``process.runs``."""
 
     def on_attempt_ended(self, process: WorkerProcess, run: SimulatedAttempt) -> None:
-        """An attempt has finished, failed, been cancelled or been forgotten; the coordinator does not know yet."""
+        """Called when an attempt finishes, fails, is cancelled or is forgotten, before the coordinator knows."""
 
     def on_end(self, story: Story) -> None:
-        """The story is over, for better or worse."""
+        """Called when the simulation ends, whether or not all jobs have ended."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Story:
-    """The end of a story.
+    """The result of one simulation.
 
     Attributes:
-        seed, scenario: what was played.
-        trace, coverage: what happened.
-        cluster: as it was left.
-        is_over: whether all jobs ended within the bound.
-        ended_ns: when the story was.
+        seed, scenario: the simulation's input.
+        trace, coverage: the log and the counts of its events.
+        cluster: the cluster in its final state.
+        is_over: whether all jobs ended before the deadline.
+        ended_ns: the simulated time at the end.
     """
 
     seed: int
@@ -70,49 +70,49 @@ class Story:
 
     @property
     def outcomes(self) -> dict[str, str]:
-        """The outcome of each job by the coordinator's ledger; empty, if the job has not ended."""
+        """Each job's outcome according to the coordinator's ledger; empty if the job has not ended."""
         return {plan.name: self.cluster.outcome(plan.name) for plan in self.scenario.jobs}
 
     def published(self, job: str) -> dict[tuple[int, int], bytes]:
-        """The outputs of a job that have their final names, by stage and task, as they are on the shared disk."""
-        found = {}
+        """Returns a job's published outputs from the shared disk, by stage and task."""
+        outputs = {}
         for stage in self.cluster.jobs[job].tasks:
             for spec in stage:
                 data = self.cluster.outputs.published(job, spec.stage, spec.task) if spec.is_final else None
                 if data is not None:
-                    found[spec.stage, spec.task] = data
-        return found
+                    outputs[spec.stage, spec.task] = data
+        return outputs
 
 
 def play(seed: int, witnesses: Sequence[Witness] = (), trace: Trace | None = None) -> Story:
-    """Plays the story of a seed, which is the same in every process.
+    """Runs the simulation for a seed and returns its result, which is the same in every process.
 
     Args:
-        seed: of the story.
-        witnesses: that hear of what happens.
-        trace: that lines go to; it may keep or write them all.
+        seed: determines the scenario and all random choices.
+        witnesses: the observers to notify of events.
+        trace: receives the trace lines; pass one to keep or write all of them.
     """
     return play_scenario(draw_scenario(seed), witnesses, trace)
 
 
 def play_scenario(scenario: Scenario, witnesses: Sequence[Witness] = (), trace: Trace | None = None) -> Story:
-    """Plays a scenario, see :func:`play`."""
+    """Runs the simulation of a given scenario and returns its result; see :func:`play`."""
     names = [name for name in dir(Witness) if name.startswith("on_")]
-    heard_by = {name: overridden(witnesses, Witness, name) for name in names}
-    cluster = Cluster(scenario, heard_by, trace)
-    for witness in witnesses:
-        witness.cluster = cluster
+    callbacks = {name: overridden(witnesses, Witness, name) for name in names}
+    cluster = Cluster(scenario, callbacks, trace)
+    for observer in witnesses:
+        observer.cluster = cluster
     cluster.run()
     is_over = cluster.is_over
     world = cluster.world
     cluster.node.count_rows()
     story = Story(scenario.seed, scenario, world.trace, world.coverage, cluster, is_over, world.clock.now_ns)
-    for tell in heard_by["on_end"]:
-        tell(story)
+    for callback in callbacks["on_end"]:
+        callback(story)
     return story
 
 
 def overridden(listeners: Sequence[object], base: type, name: str) -> list[Callable[..., None]]:
-    """The methods of this name that listeners have overridden: most override few, and calls cost time."""
+    """Returns the listeners' bound methods that override ``base.name``, so that no time is spent calling no-ops."""
     methods = [getattr(listener, name) for listener in listeners]
     return [method for method in methods if getattr(method, "__func__", None) is not getattr(base, name)]

@@ -1,7 +1,7 @@
-"""Themes: each makes some rare faults the subject of a story, so that they happen often in some stories.
+"""Themes: presets that each make a few rare faults frequent, so that some simulations exercise them heavily.
 
-A theme says how likely or how bad things are; :mod:`scenario` draws from it. :data:`ANYTHING` is a bad day with all
-kinds of faults, each switched off in half of the seeds; each of the others has its kinds on, and bad.
+A theme sets the probability and severity of faults, and :mod:`scenario` samples from it. :data:`ANYTHING` has all kinds
+of faults, each disabled for half of the seeds. Every other theme always enables its own kinds, at high rates.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ S = 1_000_000_000
 _MS = 1_000_000
 
 FAULTS = Faults(
-    ClockFaults(jump_interval_ns=0),  # a monotonic clock drifts, and stands anywhere after a start
+    ClockFaults(jump_interval_ns=0),  # a monotonic clock drifts and starts anywhere, but never jumps
     NetworkFaults(
         break_lost=0.004,
         break_delivered=0.004,
@@ -45,34 +45,36 @@ MENDABLE = (
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Theme:
-    """The ranges from which a scenario is drawn: of a tuple, one value; a chance is between 0 and 1.
+    """The distributions that a scenario is sampled from. A tuple lists choices, and a float is a probability.
 
     Attributes:
-        calm_s: when all faults end.
-        jobs: how many.
-        faults: of clocks, network and disks; each kind is off in half of the seeds unless ``is_harsh``.
-        is_harsh: nothing is switched off.
-        on: kinds of trouble with workers that are never switched off.
-        workers_min, stages_min, tasks_min: at least so many.
-        tasks_max: of a stage, if that is less than it may have anyway.
-        keeps: share of workers whose outputs are on their own disk.
-        slowness: of slow workers.
-        dies_s, stalls_s, reregisters_s: mean times, where workers do so.
-        fails, forgets, hangs, false_losses: chances of an attempt.
-        drains: chance of a worker.
-        builds: how many there are of workers.
-        ports_s: mean times between failures of ports, where they fail.
-        links: chance of a stage to read a stage of an earlier job.
-        failures: what attempts fail with; each is left out by the toss of a coin if there are many.
-        bad_input: chance that it is among them.
-        lease_s, avoid_s, report_age_s, failures_to_avoid, timeout_s: of the configuration; a time-out of 0 is none.
-        attempts_max: of a task.
-        cancels: chance that a job is cancelled.
-        crashes: of the coordinator, how many.
-        crash_kinds: how; each is left out by the toss of a coin.
-        shared_crashes: how often the shared disk loses its power.
-        batch_ns, compact_bytes: of the coordinator.
-        unauthenticated_peers: how many connect.
+        calm_s: when fault injection stops.
+        jobs: the number of jobs.
+        faults: the fault rates of clocks, network and disks; each kind is off for half of the seeds unless
+            ``is_harsh``.
+        is_harsh: whether all kinds in ``faults`` are always enabled.
+        on: the kinds of worker faults that are always enabled.
+        workers_min, stages_min, tasks_min: the minimum number of workers, stages per job and tasks per stage.
+        tasks_max: an additional limit on the tasks per stage.
+        keeps: the fraction of workers that store outputs on their own disk.
+        slowness: the slowdown factor of slow workers.
+        dies_s, stalls_s, reregisters_s: the mean time between these faults, on workers that have them.
+        fails, forgets, hangs, false_losses: the probability of these faults per attempt.
+        drains: the probability that a worker shuts down gracefully at times.
+        builds: the number of distinct worker builds.
+        ports_s: the mean time between port failures, on workers that have them.
+        links: the probability that a stage reads a stage of an earlier job.
+        failures: the failure classes of attempts; a scenario uses a random non-empty subset.
+        bad_input: the probability that BAD_INPUT is added to that subset.
+        lease_s, avoid_s, report_age_s, failures_to_avoid, timeout_s: scheduler and job settings; a timeout of 0 means
+            none.
+        attempts_max: the maximum number of attempts per task.
+        cancels: the probability that a job is cancelled.
+        crashes: the number of coordinator crashes.
+        crash_kinds: the kinds of coordinator crashes; a scenario uses a random non-empty subset.
+        shared_crashes: the number of power failures of the shared disk.
+        batch_ns, compact_bytes: the coordinator's batching delay and compaction threshold.
+        unauthenticated_peers: the number of unauthenticated peers that connect.
     """
 
     calm_s: tuple[int, ...] = (10, 20, 30, 60)
@@ -116,7 +118,7 @@ class Theme:
 
 ANYTHING = Theme()
 
-FAILS = Theme(  # attempts that fail, with whatever they can
+FAILS = Theme(  # attempts fail with every class of failure
     jobs=(4,),
     on=("fail",),
     fails=(0.2, 0.5),
@@ -124,7 +126,7 @@ FAILS = Theme(  # attempts that fail, with whatever they can
     attempts_max=(1, 2, 3, 200),
 )
 
-LAG = Theme(  # messages cross on their way: a worker that is told to stop has just finished, or never hears it
+LAG = Theme(  # messages cross in flight: a cancellation arrives after the attempt finished, or never
     calm_s=(60,),
     jobs=(5,),
     faults=dataclasses.replace(
@@ -145,7 +147,7 @@ LAG = Theme(  # messages cross on their way: a worker that is told to stop has j
     unauthenticated_peers=(0,),
 )
 
-LOSSES = Theme(  # workers that hold outputs go away, before these are read or after
+LOSSES = Theme(  # workers that hold outputs die, before or after the outputs are read
     calm_s=(60, 90),
     jobs=(3,),
     on=("die", "machine", "slow", "false_loss"),
@@ -199,7 +201,7 @@ DISKS = Theme(  # bytes that were not synced, and syncs that fail
     unauthenticated_peers=(0, 1, 3),
 )
 
-STEPS = Theme(  # jobs that read outputs of earlier ones, and workers that go away with these
+STEPS = Theme(  # jobs read the outputs of earlier jobs, and the workers that hold them die
     calm_s=(60, 90),
     jobs=(3, 4, 5),
     on=("die", "machine"),
@@ -214,7 +216,7 @@ STEPS = Theme(  # jobs that read outputs of earlier ones, and workers that go aw
     crashes=(0, 1, 2),
 )
 
-LATE_STEPS = dataclasses.replace(  # small jobs are done, and have lost outputs, when others want to read them
+LATE_STEPS = dataclasses.replace(  # small jobs have finished and lost outputs by the time other jobs read them
     STEPS,
     calm_s=(90,),
     jobs=(3, 4),
@@ -225,7 +227,7 @@ LATE_STEPS = dataclasses.replace(  # small jobs are done, and have lost outputs,
     dies_s=(8, 12),
 )
 
-PORTS = Theme(  # workers that live, and from which nobody can fetch
+PORTS = Theme(  # workers stay alive, but their outputs cannot be fetched
     calm_s=(60, 90),
     jobs=(2, 3),
     on=("port",),
@@ -242,7 +244,7 @@ PORTS = Theme(  # workers that live, and from which nobody can fetch
     crashes=(0, 1),
 )
 
-ZOMBIES = Theme(  # workers that were taken for dead go on
+ZOMBIES = Theme(  # workers keep running after they were declared dead
     calm_s=(60,),
     jobs=(2, 3),
     on=("zombie", "stall", "reregister", "forget"),
@@ -253,7 +255,7 @@ ZOMBIES = Theme(  # workers that were taken for dead go on
     attempts_max=(200,),
 )
 
-BLINKS = Theme(  # connections break often, and the coordinator crashes: workers go on with what they run
+BLINKS = Theme(  # connections break often and the coordinator crashes, so workers must resume their attempts
     calm_s=(60,),
     jobs=(3,),
     faults=dataclasses.replace(

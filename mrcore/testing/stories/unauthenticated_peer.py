@@ -1,7 +1,7 @@
-"""An unauthenticated peer: a node that connects to the coordinator and is no worker.
+"""A simulated peer that connects to the coordinator but cannot authenticate.
 
-It sends noise, a wrong token, an endless frame, or nothing. Each one connects once. The coordinator has to close
-the connection, and must not suffer from it.
+Each peer connects once, and sends random bytes, a wrong token, an endless frame, or nothing. The coordinator must close
+the connection and be otherwise unaffected.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from mrcore.testing.world.world import World
 
 NODE = "stranger"
-"""The name in the traces and counts of ``mrcore simulate``, which stays so that a seed keeps its digest."""
+"""The peer's name in the traces and counters of ``mrcore simulate``. Changing it would change each seed's digest."""
 KINDS = ("noise", "wrong_token", "endless_frame", "silence")
 """The kinds of such peers, each counted as ``NODE.KIND``."""
 
 
 class UnauthenticatedPeer:
-    """A peer of a kind that is drawn. A receiver of its connection."""
+    """Connects to the coordinator and misbehaves in one randomly chosen way."""
 
     def __init__(self, world: World, coordinator: str, rng: random.Random) -> None:
         self._world = world
@@ -39,7 +39,7 @@ class UnauthenticatedPeer:
         world.network.connect(NODE, coordinator, self)
 
     def on_connected(self, end: End) -> None:
-        """Sends what its kind does."""
+        """Sends random bytes, the header of an endless frame, or a greeting with a wrong token; or stays silent."""
         if self._kind == "noise":
             end.send(self._rng.randbytes(self._rng.randrange(1, 400)))
         elif self._kind == "endless_frame":
@@ -48,7 +48,7 @@ class UnauthenticatedPeer:
             end.send(self._handshake.handle_start(self._world.clock.now_ns).send)
 
     def on_bytes(self, end: End, data: bytes) -> None:
-        """Goes on with the handshake, if its kind has begun one."""
+        """Continues a handshake with a wrong token, and checks that the coordinator does not accept it."""
         if self._kind == "wrong_token":
             step = self._handshake.handle_bytes(data, self._world.clock.now_ns)
             assert step.peer is None, "the coordinator accepted an unauthenticated peer as a worker"
@@ -56,4 +56,4 @@ class UnauthenticatedPeer:
                 end.send(step.send)
 
     def on_closed(self, end: End, why: str) -> None:
-        """Does nothing: the coordinator did right."""
+        """Does nothing, because the coordinator is expected to close the connection."""

@@ -1,8 +1,8 @@
-"""The nodes of simulated workers, whose processes speak the real protocol and break its rules as their plans say.
+"""Simulated workers, which speak the real protocol and violate it as their fault plans specify.
 
-A :class:`WorkerNode` is a name, a plan and a place on a host, through all its lives; :mod:`worker_process` is one life.
+A :class:`WorkerNode` holds a worker's name, plan and host across restarts; :mod:`worker_process` is one run of it.
 
-What happens is counted as ``worker.KIND``, for the kinds in :data:`KINDS`.
+Events are counted for coverage as ``worker.KIND``, for the kinds in :data:`KINDS`.
 """
 
 from __future__ import annotations
@@ -58,17 +58,17 @@ KINDS = (
     "forget_job",
     *(f"fail_{each.value}" for each in FailureClass),
 )
-"""All that is counted, each as ``worker.KIND``."""
+"""The events that are counted for coverage, each as ``worker.KIND``."""
 
 
 class WorkerNode:
-    """A worker through all its lives.
+    """A simulated worker, which starts a new process after each death.
 
     Args:
-        context: of the cluster.
-        plan: of the worker.
-        host: that it runs on.
-        report_death: tells the coordinator that a worker's process has ended, and which record it was reading.
+        context: the state that the cluster's nodes share.
+        plan: the worker's resources and faults.
+        host: the machine that the worker runs on.
+        report_death: notifies the coordinator that a worker's process has ended, and which record it was reading.
     """
 
     def __init__(
