@@ -301,7 +301,10 @@ class CoordinatorNode(Observer):
         expected = self.history[self._base :]
         recovered = [decode_record(record) for record in recovery.records]
         if recovered[: len(expected)] != expected:
-            raise LostRecordsError(f"{len(expected)} records were durable, and {len(recovered)} are there")
+            raise LostRecordsError(
+                f"the {len(recovered)} recovered journal records do not start with the {len(expected)} records that "
+                "were durable"
+            )
         if recovery.records or recovery.snapshot is not None:
             self.count("recovered")
         for record in recovered[len(expected) :]:

@@ -178,12 +178,19 @@ def draw_scenario(seed: int) -> Scenario:
         jobs.append(_job(rng, theme, f"job-{number}", workers, calm_ns, jobs))
     kinds = [kind for kind in theme.crash_kinds if _tossed(rng)] or theme.crash_kinds[:1]
     crashes = [(rng.randrange(calm_ns), rng.choice(kinds)) for _ in range(rng.choice(theme.crashes))]
+    job_plans = tuple([_held(rng, job, jobs) for job in jobs])
+    if theme.is_harsh:
+        faults = theme.faults
+    elif rng.random() < 0.9:
+        faults = theme.faults.swarm(rng)
+    else:
+        faults = CALM
     return Scenario(
         seed,
         config,
         workers,
-        tuple([_held(rng, job, jobs) for job in jobs]),
-        theme.faults if theme.is_harsh else theme.faults.swarm(rng) if rng.random() < 0.9 else CALM,
+        job_plans,
+        faults,
         tuple(sorted(crashes)),
         tuple([rng.randrange(calm_ns) for _ in range(rng.choice(theme.shared_crashes))]),
         rng.choice(theme.batch_ns),

@@ -56,7 +56,7 @@ KINDS = (
     "fetch_unreachable",
     "held_keys",
     "forget_job",
-    *(f"fail_{each.value}" for each in FailureClass),
+    *(f"fail_{failure.value}" for failure in FailureClass),
 )
 """The events that are counted for coverage, each as ``worker.KIND``."""
 
