@@ -45,8 +45,6 @@ class ClockWatch:
             if skew_ms and name not in self._told_ns:
                 self._told_ns[name] = now_ns
                 advice = "jobs are not affected, but log lines may be out of order: check time synchronization (NTP)"
-                self._note(
-                    f"the clock of {name} is {offset_text(skew_ms)}, compared with the coordinator's clock: {advice}"
-                )
+                self._note(f"the clock of {name} is {offset_text(skew_ms)}, compared with the local clock: {advice}")
             elif skew_ms == 0:
                 self._told_ns.pop(name, None)
