@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 
 from mrcore.base.ids import FailureClass
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import AttemptCharged, JobAdmitted, JobEnded, OptionsChanged, RecordSkipped
 from mrcore.testing.checkers.model import Promise
@@ -35,9 +35,12 @@ class ChargedRightly(Promise):
         self._bad_input: set[str] = set()
         self._attempts_max: dict[str, int] = {}
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that the event justifies each failure that the scheduler charged to a task."""
-        if isinstance(event, of.AttemptFailed) and event.failure in (FailureClass.BAD_INPUT, FailureClass.DISK_FULL):
+        if isinstance(event, events.AttemptFailed) and event.failure in (
+            FailureClass.BAD_INPUT,
+            FailureClass.DISK_FULL,
+        ):
             self._bad_input.add(event.attempt.job)
         charges = [
             action.record
@@ -46,14 +49,14 @@ class ChargedRightly(Promise):
         ]
         if not charges:
             return
-        if isinstance(event, of.AttemptFailed):
+        if isinstance(event, events.AttemptFailed):
             charged = [(charge.job, charge.stage, charge.task, charge.attempt) for charge in charges]
             if event.failure in _FREE or charged != [event.attempt]:
                 self.broken(f"the failure {event} does not justify the charges {charges}")
-        elif isinstance(event, of.WorkerEnded):
-            if event.cause is not of.EndCause.PROCESS_ENDED:
+        elif isinstance(event, events.WorkerEnded):
+            if event.cause is not events.EndCause.PROCESS_ENDED:
                 self.broken(f"the worker's process did not die, but {event} caused the charges {charges}")
-        elif isinstance(event, of.TimePassed):
+        elif isinstance(event, events.TimePassed):
             jobs = self.model.jobs
             if unjustified := [charge for charge in charges if not jobs[charge.job].options.timeout_ns]:
                 self.broken(f"attempts were charged for a timeout, but their job has no time limit: {unjustified}")

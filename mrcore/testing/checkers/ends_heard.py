@@ -6,7 +6,7 @@ forgot the attempt, its messages were delayed too long, or its lease expired fir
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.testing.checkers.model import Promise
 
 TYPE_CHECKING = False
@@ -28,9 +28,9 @@ class EndsHeard(Promise):
         if not (process.plan.forgets or process.plan.is_zombie):
             self._begun[run.attempt] = process
 
-    def on_run_ended(self, run: Run, event: of.Event) -> None:
+    def on_run_ended(self, run: Run, event: events.Event) -> None:
         """Checks that an attempt deemed vanished is still running, or that its worker will resend the outcome."""
-        is_vanished = isinstance(event, of.HeartbeatReceived) and not run.is_stopping
+        is_vanished = isinstance(event, events.HeartbeatReceived) and not run.is_stopping
         process = self._begun.get(run.id) if is_vanished else None
         holds_lease = process is not None and process.alive and process.generation == run.worker.generation
         if process is not None and holds_lease and not process.remembers(run.id):

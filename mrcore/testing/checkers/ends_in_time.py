@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.base.ids import FailureClass
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import JobEnded
 from mrcore.testing.checkers.law import Law
@@ -22,9 +22,9 @@ class EndsInTime(Law):
     def __init__(self) -> None:
         self._has_ended_by_full_disk = False  # then jobs that read this one fail, too
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Records whether a full disk ended a job, which a scenario cannot predict."""
-        if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
+        if isinstance(event, events.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
             records = [action.record for action in actions if isinstance(action, AppendJournal)]
             self._has_ended_by_full_disk |= any(isinstance(record, JobEnded) for record in records)
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import Counter
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.records import OptionsChanged
 from mrcore.scheduler.stage import OPEN
 from mrcore.scheduler.task import PENDING
@@ -40,7 +40,7 @@ class FairShares(Promise):
         self._life: Scheduler | None = None
         self._passed: dict[str, Counter[str]] = {}  # by waiting job: how often each other job was served instead
 
-    def on_decided(self, record: Record, event: of.Event) -> None:
+    def on_decided(self, record: Record, event: events.Event) -> None:
         """Resets the count of a job's turns when its options, and so possibly its weight, change."""
         if isinstance(record, OptionsChanged):
             for counts in self._passed.values():
@@ -60,9 +60,9 @@ class FairShares(Promise):
                 shares = {name: job.running / job.options.weight for name, job in running}
                 self._given.append((run.id.job, run.worker, capacity, shares))
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that no job with a smaller share has a pending task that would have fitted an assigned slot."""
-        is_tick = isinstance(event, of.TimePassed)
+        is_tick = isinstance(event, events.TimePassed)
         if not self._given and not is_tick:
             return
         if self._life is not self.model.scheduler:  # a restarted scheduler does not remember whose turn it is

@@ -7,7 +7,7 @@ new generation if its lease is still valid, or was granted by an earlier coordin
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import GrantLease, ResumeAttempt, RevokeLease, StartAttempt
 from mrcore.scheduler.worker import ABSENT, LIFE_SHIFT, LOST
 from mrcore.testing.checkers.law import Law
@@ -35,18 +35,20 @@ class Fenced(Law):
         self._heard.clear()
         self._cut_off.clear()
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that only the holder of a lease affects the scheduler or is assigned work."""
-        if isinstance(event, of.WorkerRegistered):
+        if isinstance(event, events.WorkerRegistered):
             self._check_resumption(event, actions)
         for action in actions:
             if isinstance(action, GrantLease):
                 self._grant(action, now_ns)
             elif isinstance(action, StartAttempt) and action.generation != self._granted.get(action.worker):
                 self.broken(f"{action.worker} was assigned {action.attempt} under stale generation {action.generation}")
-        if isinstance(event, of.TimePassed):
+        if isinstance(event, events.TimePassed):
             self._check_leases(now_ns)
-        elif not isinstance(event, of.JobSubmitted | of.JobCancelled | of.WorkerRegistered | of.OutputPublished):
+        elif not isinstance(
+            event, events.JobSubmitted | events.JobCancelled | events.WorkerRegistered | events.OutputPublished
+        ):
             self._check_speaker(event, actions, now_ns)
 
     def _grant(self, action: GrantLease, now_ns: int) -> None:
@@ -59,7 +61,7 @@ class Fenced(Law):
         self._heard[action.worker] = (action.generation, now_ns)
         self._cut_off.discard(action.worker)
 
-    def _check_resumption(self, event: of.WorkerRegistered, actions: Sequence[Action]) -> None:
+    def _check_resumption(self, event: events.WorkerRegistered, actions: Sequence[Action]) -> None:
         """Checks that a worker resumes attempts only from a valid lease, or from an earlier coordinator's lease."""
         worker = event.worker
         resumes = event.resumes
@@ -71,18 +73,18 @@ class Fenced(Law):
                     self.broken(f"{worker} resumes from expired generation {resumes}: {action}")
         self._resumed[worker] = resumes
 
-    def _check_speaker(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def _check_speaker(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Updates the lease of an event's sender or, if it has none, checks that the event had no effect."""
         worker = event.worker  # type: ignore[attr-defined]
         generation = event.generation  # type: ignore[attr-defined]
         holds_lease = self._heard.get(worker, (0, 0))[0] == generation
-        if holds_lease and isinstance(event, of.WorkerEnded):
-            if event.cause is of.EndCause.BROKEN:
+        if holds_lease and isinstance(event, events.WorkerEnded):
+            if event.cause is events.EndCause.BROKEN:
                 self._cut_off.add(worker)
             else:
                 del self._heard[worker]
         elif holds_lease and worker not in self._cut_off:
-            if isinstance(event, of.HeartbeatReceived):
+            if isinstance(event, events.HeartbeatReceived):
                 self._heard[worker] = (generation, now_ns)
         elif any(not isinstance(action, RevokeLease) for action in actions):
             self.broken(

@@ -6,7 +6,7 @@ which ignore their lease, and stalled workers, which cannot notice the time, are
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.testing.checkers.law import Law
 
 TYPE_CHECKING = False
@@ -22,10 +22,10 @@ class GivesUpFirst(Law):
     def __init__(self) -> None:
         self._lost: set[str] = set()
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that the workers declared lost since the last tick run no attempts."""
         coordinator = self.cluster.coordinator
-        if not isinstance(event, of.TimePassed) or coordinator is None:
+        if not isinstance(event, events.TimePassed) or coordinator is None:
             return
         lost = set(coordinator.scheduler._core.lost)
         for name in sorted(lost - self._lost):

@@ -9,7 +9,7 @@ last allowed failure, and no earlier, unless a disk is full.
 from __future__ import annotations
 
 from mrcore.base.ids import CancelReason, FailureClass
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.failures import UNCOUNTED
 from mrcore.scheduler.records import AttemptCharged, JobEnded, RecordSkipped
@@ -35,12 +35,12 @@ class LimitsKept(Promise):
         # (job, the record to skip or the reason why the job must fail).
         self._wanted: list[tuple[str, RecordSkipped | str]] = []
 
-    def on_run_ended(self, run: Run, event: of.Event) -> None:
+    def on_run_ended(self, run: Run, event: events.Event) -> None:
         """Expects an attempt to be charged to its task if it ended with a countable failure."""
         if run.is_stopping:
             return
-        failed = isinstance(event, of.AttemptFailed) and event.failure not in _FREE
-        if failed or (isinstance(event, of.WorkerEnded) and event.cause is of.EndCause.PROCESS_ENDED):
+        failed = isinstance(event, events.AttemptFailed) and event.failure not in _FREE
+        if failed or (isinstance(event, events.WorkerEnded) and event.cause is events.EndCause.PROCESS_ENDED):
             self._due[run.id] = None
 
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
@@ -62,7 +62,7 @@ class LimitsKept(Promise):
         if sorted(action.skip) != sorted(skipped):
             self.broken(f"an attempt must skip the records {skipped}, but was started as {action}")
 
-    def on_decided(self, record: Record, event: of.Event) -> None:
+    def on_decided(self, record: Record, event: events.Event) -> None:
         """Checks that a charged failure was expected, and predicts the resulting skip or job failure."""
         if not isinstance(record, AttemptCharged):
             return
@@ -74,15 +74,15 @@ class LimitsKept(Promise):
             if job.skips < job.options.skip_bad_max:
                 self._wanted.append((record.job, RecordSkipped(*task, record.record)))
                 return
-            if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.USER_CODE:
+            if isinstance(event, events.AttemptFailed) and event.failure is FailureClass.USER_CODE:
                 self._wanted.append((record.job, f"{task} failed twice on a record, and no more may be skipped"))
                 return
         if job.failures[task] >= job.options.attempts_max:
             self._wanted.append((record.job, f"{task} failed {job.failures[task]} times"))
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that the actions include all expected charges, skips and job failures, and no others."""
-        if isinstance(event, of.TimePassed):
+        if isinstance(event, events.TimePassed):
             self._check_silence()
         if not actions:
             return
@@ -96,7 +96,7 @@ class LimitsKept(Promise):
                 self.broken(f"{job} should have skipped a record or failed, but did not: {effect}")
         expected_effects = [effect for _, effect in self._wanted]
         failing_jobs = {job for job, effect in self._wanted if isinstance(effect, str)}
-        if isinstance(event, of.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
+        if isinstance(event, events.AttemptFailed) and event.failure is FailureClass.DISK_FULL:
             failing_jobs.add(event.attempt.job)
         for record in records:
             if isinstance(record, RecordSkipped) and record not in expected_effects:

@@ -9,7 +9,7 @@ discards the output of a committed task.
 from __future__ import annotations
 
 from mrcore.base.ids import CancelReason
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import CancelAttempt, DiscardOutput
 from mrcore.scheduler.records import AttemptCommitted, JobEnded, OutputLost
 from mrcore.testing.checkers.model import Promise
@@ -32,15 +32,15 @@ class LosersCleared(Promise):
         self._to_discard: dict[AttemptId, str] = {}
         self._again: dict[AttemptId, None] = {}  # attempts whose cancellation must be resent
 
-    def on_run_ended(self, run: Run, event: of.Event) -> None:
+    def on_run_ended(self, run: Run, event: events.Event) -> None:
         """Expects the output to be discarded if a cancelled attempt finishes anyway."""
-        if run.is_stopping and isinstance(event, of.AttemptFinished):
+        if run.is_stopping and isinstance(event, events.AttemptFinished):
             self._to_discard[run.id] = self._holder(run)
 
-    def on_decided(self, record: Record, event: of.Event) -> None:
+    def on_decided(self, record: Record, event: events.Event) -> None:
         """Predicts the cancellations after a commit or a job's end, and the removal of an unreadable output."""
         model = self.model
-        if isinstance(record, OutputLost) and isinstance(event, of.FetchFailed):
+        if isinstance(record, OutputLost) and isinstance(event, events.FetchFailed):
             if event.output == (record.job, record.stage, record.task, record.attempt):
                 self._to_discard[event.output] = model.jobs[record.job].holders[event.output[:3]]
         elif isinstance(record, AttemptCommitted):
@@ -76,7 +76,7 @@ class LosersCleared(Promise):
         ):
             self.broken(f"an attempt was cancelled for a reason that does not apply: {action}")
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that all expected cancellations and discards happened, and that no committed output was discarded."""
         for attempt, reason in self._to_stop.items():
             self.broken(f"{attempt} keeps running, but should have been cancelled: {reason.value}")

@@ -9,7 +9,7 @@ while.
 from __future__ import annotations
 
 from mrcore.base.ids import LossReason
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import RevokeLease, StartAttempt
 from mrcore.scheduler.records import OutputLost
 from mrcore.scheduler.worker import LIVE, LOST
@@ -37,43 +37,43 @@ class LostForAReason(Promise):
         """Forgets the reports, as the new coordinator does."""
         self._reports.clear()
 
-    def on_event(self, event: of.Event, now_ns: int) -> None:
+    def on_event(self, event: events.Event, now_ns: int) -> None:
         """Records which worker holds the output of a failed fetch, before the scheduler handles the event."""
         self._holder = ""
-        if isinstance(event, of.FetchFailed) and (output := self.model.scheduler.output(event.output)) is not None:
+        if isinstance(event, events.FetchFailed) and (output := self.model.scheduler.output(event.output)) is not None:
             self._holder = output.holder
 
-    def on_decided(self, record: Record, event: of.Event) -> None:
+    def on_decided(self, record: Record, event: events.Event) -> None:
         """Collects the outputs that the current event causes to be declared lost."""
         if isinstance(record, OutputLost):
             task = (record.job, record.stage, record.task)
             self._lost.append((self.model.jobs[record.job].holders[task], record))
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Checks that the event justifies each loss, and that an unreachable worker's outputs are all dropped."""
         lost = self._lost
         self._lost = []
         is_accepted = not any(isinstance(action, RevokeLease) for action in actions)
-        is_unreachable = is_accepted and isinstance(event, of.FetchFailed) and self._serves_nobody(event)
+        is_unreachable = is_accepted and isinstance(event, events.FetchFailed) and self._serves_nobody(event)
         for holder, record in lost:
-            if isinstance(event, of.FetchFailed):
+            if isinstance(event, events.FetchFailed):
                 is_failed_output = event.output == (record.job, record.stage, record.task, record.attempt)
                 if not is_failed_output and not (is_unreachable and holder == self._holder):
                     self.broken(f"a failed fetch caused the loss of an unrelated output: {event} led to {record}")
-            elif not isinstance(event, of.TimePassed) or not self._is_lost(holder):
+            elif not isinstance(event, events.TimePassed) or not self._is_lost(holder):
                 self.broken(
                     f"an output was declared lost without a failed fetch or an expired lease: {event} led to {record}"
                 )
         if is_unreachable:
             self._check_given_up(self._holder)
             self._check_avoided(actions)
-        if isinstance(event, of.TimePassed):
+        if isinstance(event, events.TimePassed):
             lost_workers = set(self.model.scheduler._core.lost)
             for holder in sorted(lost_workers - self._gone):
                 self._check_given_up(holder)
             self._gone = lost_workers
 
-    def _serves_nobody(self, event: of.FetchFailed) -> bool:
+    def _serves_nobody(self, event: events.FetchFailed) -> bool:
         """Records a failed fetch, and returns whether the reports now show that the output's worker is unreachable."""
         model = self.model
         holder = self._holder

@@ -11,7 +11,7 @@ scheduler's order: first for the attempts that the event ended, then for each ac
 from __future__ import annotations
 
 from mrcore.base.ids import CancelReason
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal, CancelAttempt, GrantLease, ResumeAttempt, StartAttempt
 from mrcore.scheduler.records import (
     AttemptCharged,
@@ -40,7 +40,13 @@ if TYPE_CHECKING:
 
     Task = tuple[str, int, int]
 
-_ENDS_NOTHING = (of.JobSubmitted, of.JobCancelled, of.WorkerDrained, of.FetchFailed, of.OutputPublished)
+_ENDS_NOTHING = (
+    events.JobSubmitted,
+    events.JobCancelled,
+    events.WorkerDrained,
+    events.FetchFailed,
+    events.OutputPublished,
+)
 
 
 class Worker:
@@ -54,7 +60,7 @@ class Worker:
         "memory_bytes", "name", "resumed", "runs", "slots",
     )  # fmt: skip
 
-    def __init__(self, event: of.WorkerRegistered, now_ns: int) -> None:
+    def __init__(self, event: events.WorkerRegistered, now_ns: int) -> None:
         self.name = event.worker
         self.slots = event.slots
         self.build = event.build
@@ -144,7 +150,7 @@ class Promise(Law):
 
     model: Model
 
-    def on_run_ended(self, run: Run, event: of.Event) -> None:
+    def on_run_ended(self, run: Run, event: events.Event) -> None:
         """Called when the event has ended an attempt, which no longer holds a slot."""
 
     def on_start(self, run: Run, action: StartAttempt) -> None:
@@ -156,10 +162,10 @@ class Promise(Law):
     def on_cancel(self, run: Run | None, action: CancelAttempt) -> None:
         """Called when an attempt is cancelled. ``run`` is None if the attempt holds no slot."""
 
-    def on_decided(self, record: Record, event: of.Event) -> None:
+    def on_decided(self, record: Record, event: events.Event) -> None:
         """Called when a record is appended to the journal, after the model has applied it."""
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Called after all of the scheduler's actions for an event have been processed."""
 
 
@@ -205,7 +211,7 @@ class Model(Witness):
         for record in self.cluster.node.history:
             self._apply(record)
 
-    def on_answered(self, event: of.Event, actions: Sequence[Action], now_ns: int) -> None:
+    def on_answered(self, event: events.Event, actions: Sequence[Action], now_ns: int) -> None:
         """Applies an event and the scheduler's actions to the model, calling the checkers at each step."""
         self.now_ns = max(self.now_ns, now_ns)
         self._ended = {run.id: run for run in self._ended_by(event, actions)}
@@ -215,15 +221,15 @@ class Model(Witness):
                 callback(run, event)
         for action in actions:
             self._hear(action, event)
-        if actions or isinstance(event, of.TimePassed | of.JobSubmitted):
+        if actions or isinstance(event, events.TimePassed | events.JobSubmitted):
             for callback in self._on_settled:
                 callback(event, actions)
 
     # Attempts that end
 
-    def _ended_by(self, event: of.Event, actions: Sequence[Action]) -> list[Run]:
+    def _ended_by(self, event: events.Event, actions: Sequence[Action]) -> list[Run]:
         """Applies an event to the workers' state, and returns the attempts that the event ends."""
-        if isinstance(event, of.TimePassed):
+        if isinstance(event, events.TimePassed):
             actual_workers = self.scheduler._core.workers
             return [
                 run
@@ -231,7 +237,7 @@ class Model(Witness):
                 if worker.runs and (name not in actual_workers or actual_workers[name].state == LOST)
                 for run in worker.runs.values()
             ]
-        if isinstance(event, of.WorkerRegistered):
+        if isinstance(event, events.WorkerRegistered):
             old = self.workers.get(event.worker)
             self.workers[event.worker] = Worker(event, self.now_ns)
             resumed = {action.attempt for action in actions if isinstance(action, ResumeAttempt)}
@@ -241,18 +247,18 @@ class Model(Witness):
         worker = self.workers.get(event.worker)  # type: ignore[attr-defined]
         if worker is None or worker.is_gone or worker.generation != event.generation:  # type: ignore[attr-defined]
             return []
-        if isinstance(event, of.WorkerEnded):
+        if isinstance(event, events.WorkerEnded):
             worker.is_present = False
-            worker.is_gone = event.cause is not of.EndCause.BROKEN
+            worker.is_gone = event.cause is not events.EndCause.BROKEN
             return list(worker.runs.values()) if worker.is_gone else []
         if not worker.is_present:
             return []
-        if isinstance(event, of.HeartbeatReceived):
+        if isinstance(event, events.HeartbeatReceived):
             return self._unlisted(worker, event)
         run = worker.runs.get(event.attempt)  # type: ignore[attr-defined]
         return [run] if run is not None else []
 
-    def _unlisted(self, worker: Worker, event: of.HeartbeatReceived) -> list[Run]:
+    def _unlisted(self, worker: Worker, event: events.HeartbeatReceived) -> list[Run]:
         """Applies a heartbeat, and returns the attempts that the worker has not listed for a whole lease period."""
         worker.heard_ns = self.now_ns
         if not worker.runs:
@@ -281,7 +287,7 @@ class Model(Witness):
 
     # Actions
 
-    def _hear(self, action: Action, event: of.Event) -> None:
+    def _hear(self, action: Action, event: events.Event) -> None:
         """Applies one scheduler action to the model, and calls the checkers for it."""
         if isinstance(action, AppendJournal):
             record = action.record
@@ -301,7 +307,7 @@ class Model(Witness):
             self.jobs[run.id.job].running += 1
             self.waits.pop(run.id[:3], None)
         elif isinstance(action, ResumeAttempt):
-            assert isinstance(event, of.WorkerRegistered)
+            assert isinstance(event, events.WorkerRegistered)
             self._resume(action, event)
         elif isinstance(action, CancelAttempt):
             cancelled = self.runs.get(action.attempt)
@@ -313,7 +319,7 @@ class Model(Witness):
         elif isinstance(action, GrantLease):
             self.workers[action.worker].generation = action.generation
 
-    def _resume(self, action: ResumeAttempt, event: of.WorkerRegistered) -> None:
+    def _resume(self, action: ResumeAttempt, event: events.WorkerRegistered) -> None:
         """Moves an attempt to its worker's new generation, or adopts one that an earlier coordinator started."""
         worker = self.workers[action.worker]
         existing = self.runs.get(action.attempt)

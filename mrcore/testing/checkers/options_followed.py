@@ -7,7 +7,7 @@ and that attempts leave workers whose build the job no longer accepts.
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import AppendJournal
 from mrcore.scheduler.records import OptionsChanged
 from mrcore.scheduler.spec import check_job
@@ -53,9 +53,9 @@ class OptionsFollowed(Promise):
                 f"speculative: {action}"
             )
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that new options are journaled."""
-        if not isinstance(event, of.JobSubmitted):
+        if not isinstance(event, events.JobSubmitted):
             return
         previous_options = self._said.get(event.job)
         job = self.model.jobs.get(event.job)
@@ -77,7 +77,7 @@ class OptionsFollowed(Promise):
         if misplaced := [str(run.id) for run in active if build not in ("", run.worker.build)]:
             self.broken(f"{event.job} requires workers with {build}, but attempts {misplaced} run on other builds")
 
-    def _was_over(self, event: of.JobSubmitted, actions: Sequence[Action]) -> bool:
+    def _was_over(self, event: events.JobSubmitted, actions: Sequence[Action]) -> bool:
         """Returns whether the job had already ended before this submission."""
         return self.model.jobs[event.job].is_over and not any(isinstance(action, AppendJournal) for action in actions)
 

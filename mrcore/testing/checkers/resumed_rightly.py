@@ -6,7 +6,7 @@ whose task is not running elsewhere. It does not cancel a committed attempt, bec
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.actions import CancelAttempt, ResumeAttempt, StartAttempt
 from mrcore.scheduler.worker import LIFE_SHIFT
 from mrcore.testing.checkers.model import Promise
@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 class ResumedRightly(Promise):
     """Checks the scheduler's response to each registration that lists running attempts."""
 
-    def on_run_ended(self, run: Run, event: of.Event) -> None:
+    def on_run_ended(self, run: Run, event: events.Event) -> None:
         """Checks that an attempt is not declared lost if its worker reconnected with it in time."""
-        if not isinstance(event, of.WorkerRegistered) or run.id not in dict(event.running):
+        if not isinstance(event, events.WorkerRegistered) or run.id not in dict(event.running):
             return
         if event.resumes in (run.worker.generation, run.worker.resumed):
             self.broken(f"{run.worker.name} still runs {run.id}, but it is considered lost")
@@ -43,9 +43,9 @@ class ResumedRightly(Promise):
         ):
             self.broken(f"an attempt was adopted, although its task does not need it: {action}")
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that each attempt in a registration is resumed, is cancelled, or is already committed."""
-        if not isinstance(event, of.WorkerRegistered) or not event.running:
+        if not isinstance(event, events.WorkerRegistered) or not event.running:
             return
         resumed = {action.attempt for action in actions if isinstance(action, ResumeAttempt)}
         stopped = {action.attempt for action in actions if isinstance(action, CancelAttempt)}
@@ -70,7 +70,7 @@ class ResumedRightly(Promise):
         """Returns whether a job has succeeded, in which case its outputs may have to be kept."""
         return self.cluster.outcome(job) == "succeeded"
 
-    def _is_fresh(self, attempt: AttemptId, event: of.WorkerRegistered) -> bool:
+    def _is_fresh(self, attempt: AttemptId, event: events.WorkerRegistered) -> bool:
         """Returns whether an earlier coordinator started the attempt, and it neither failed nor lost its output."""
         life = self.model.scheduler.ledger.life
         return event.resumes >> LIFE_SHIFT < life and attempt not in self.model.spent

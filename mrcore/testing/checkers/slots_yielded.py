@@ -8,7 +8,7 @@ waiting attempt of another job on a worker where such a task could run.
 from __future__ import annotations
 
 from mrcore.base.ids import CancelReason
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.stage import COMPLETE, FETCHING, OPEN
 from mrcore.testing.checkers.model import Promise
 
@@ -40,9 +40,9 @@ class SlotsYielded(Promise):
         if action.reason is CancelReason.MOVED:
             self._since_ns.clear()
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks at each tick that no stage has been starved for longer than a lease period."""
-        if not isinstance(event, of.TimePassed):
+        if not isinstance(event, events.TimePassed):
             return
         now_ns = self.model.now_ns
         config = self.cluster.scenario.config

@@ -6,7 +6,7 @@ failed, if a large enough worker exists where it has not failed. The task also d
 
 from __future__ import annotations
 
-from mrcore.scheduler import events as of
+from mrcore.scheduler import events
 from mrcore.scheduler.task import WAITING
 from mrcore.scheduler.worker import LIVE
 from mrcore.testing.checkers.model import Promise
@@ -49,9 +49,9 @@ class WaitsKept(Promise):
                 f"{run.id} was started on {worker}, where its task just failed, although {alternatives} could run it"
             )
 
-    def on_settled(self, event: of.Event, actions: Sequence[Action]) -> None:
+    def on_settled(self, event: events.Event, actions: Sequence[Action]) -> None:
         """Checks that no task keeps waiting after its backoff has ended."""
-        if not isinstance(event, of.TimePassed):
+        if not isinstance(event, events.TimePassed):
             return
         jobs = self.model.scheduler._core.jobs
         for (name, stage, task), until_ns in self.model.waits.items():

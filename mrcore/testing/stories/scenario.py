@@ -222,7 +222,7 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
     if rng.random() < theme.bad_input:
         failures += (FailureClass.BAD_INPUT,)
 
-    def some(name: str, value: float, chance: float = 0.6) -> float:
+    def draw_fault(name: str, value: float, chance: float = 0.6) -> float:
         """Returns ``value`` with probability ``chance`` if the named fault is enabled, and otherwise 0."""
         return value if _tossed(rng, chance) and not is_disabled[name] else 0
 
@@ -234,22 +234,22 @@ def _workers(rng: random.Random, theme: Theme) -> tuple[WorkerPlan, ...]:
                 rng.randint(1, 3),
                 rng.choice((4, 8)) * MEMORY_BYTES,
                 rng.random() < local_output_chance,
-                slowness=int(some("slow", rng.choice(theme.slowness), 0.4)) or 1,
-                dies_ns=int(some("die", rng.choice(theme.dies_s) * S)),
-                dies_with_machine=bool(some("machine", 1, 0.9)),
-                stalls_ns=int(some("stall", rng.choice(theme.stalls_s) * S)),
-                false_progress=bool(some("false_progress", 1)),
-                is_zombie=bool(some("zombie", 1)),
-                fails=some("fail", rng.choice(theme.fails)),
+                slowness=int(draw_fault("slow", rng.choice(theme.slowness), 0.4)) or 1,
+                dies_ns=int(draw_fault("die", rng.choice(theme.dies_s) * S)),
+                dies_with_machine=bool(draw_fault("machine", 1, 0.9)),
+                stalls_ns=int(draw_fault("stall", rng.choice(theme.stalls_s) * S)),
+                false_progress=bool(draw_fault("false_progress", 1)),
+                is_zombie=bool(draw_fault("zombie", 1)),
+                fails=draw_fault("fail", rng.choice(theme.fails)),
                 failures=failures,
-                hangs=some("hang", theme.hangs),
-                forgets=some("forget", theme.forgets),
-                reregisters_ns=int(some("reregister", rng.choice(theme.reregisters_s) * S)),
-                false_losses=some("false_loss", theme.false_losses),
+                hangs=draw_fault("hang", theme.hangs),
+                forgets=draw_fault("forget", theme.forgets),
+                reregisters_ns=int(draw_fault("reregister", rng.choice(theme.reregisters_s) * S)),
+                false_losses=draw_fault("false_loss", theme.false_losses),
                 drains=rng.random() < theme.drains,
                 is_child=_tossed(rng, 0.3),
                 build=f"build {rng.randrange(builds)}",
-                port_fails_ns=int(some("port", rng.choice(theme.ports_s) * S)),
+                port_fails_ns=int(draw_fault("port", rng.choice(theme.ports_s) * S)),
             )
             for number in range(count)
         ]
