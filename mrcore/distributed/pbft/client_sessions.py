@@ -1,7 +1,7 @@
-"""The workers and drivers at one coordinator: it takes their requests, and tells them what its machine says.
+"""One PBFT replica's sessions with workers and drivers: receives their requests, and sends them its output.
 
-What was said stays here until the client has it, so that a connection may break. A client that does not come back is
-reported to all coordinators.
+The state machine's output is buffered until the client acknowledges it, so it survives a broken connection. A client
+that does not reconnect is reported to all coordinators.
 """
 
 from __future__ import annotations
@@ -42,15 +42,21 @@ if TYPE_CHECKING:
     from mrcore.wire.ordered_messages import ReplicaStatus, ToClient
 
 GONE_S = 30.0
-"""A client whose connection broke has this time to come back."""
+"""How long a client has to reconnect after its connection breaks."""
 ASKED_BYTES_MAX = 8 << 20
-"""A client gets no further pieces of files while it has so much to take. It asks again, or somebody else."""
+"""Requests for file pieces are ignored while this many bytes are queued for the client.
+
+It retries, perhaps elsewhere.
+"""
 HELD_BYTES_MAX = 256 << 20
-"""What a client has not taken. If it is more, the client hears it from other coordinators, or begins anew."""
+"""The limit on a client's unacknowledged output.
+
+Beyond it the oldest pieces are dropped, and the client gets them from other coordinators or starts a new connection.
+"""
 
 
 class SessionsOwner(Protocol):
-    """The coordinator."""
+    """The callbacks through which client sessions reach their coordinator."""
 
     @property
     def replica_status(self) -> ReplicaStatus: ...
@@ -58,42 +64,42 @@ class SessionsOwner(Protocol):
     def take_blobs(self, client: str, message: OfferBlobs | AskPiece | BlobPiece) -> None: ...
 
     def meet(self, client: str) -> None:
-        """Hears of a new connection of a client. What was said on an earlier one may be lost."""
+        """Called when a client connects. Messages on its previous connection may have been lost."""
         ...
 
     def prove(self, step: str) -> bytes:
-        """Returns a signature for the outputs of a step; empty: they are not all there."""
+        """Returns a signature for the outputs of a step, or empty bytes if the step is incomplete."""
         ...
 
     def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
-        """Hears that a client is gone."""
+        """Called when a client has closed its connection, or has not reconnected in time."""
         ...
 
     def note(self, text: str) -> None: ...
 
 
 class _Client:
-    """What is known of one client."""
+    """One client's connection and unacknowledged output."""
 
     def __init__(self) -> None:
         self.link: IncomingConnection | None = None
         self.gone_at = time.monotonic()
-        # its connection to the cluster, and the last piece of it that the client has
+        # The number of the client's ordered connection, and of the last piece of it that the client acknowledged.
         self.number = 0
         self.have = 0
         self.pieces: collections.deque[Said] = collections.deque()
-        self.held = 0  # bytes of these
+        self.held = 0  # the total size of the pieces
 
 
 class ClientSessions:
-    """The sessions of a replica's clients. All calls are made on the thread of the loop.
+    """The sessions of a replica's clients. Used only on the event loop thread.
 
     Args:
-        loop: has the thread.
+        loop: the event loop.
         binding: the hash of this coordinator's certificate.
-        signatures: checks who listens.
-        me: tells clients which coordinator this is.
-        owner: see there.
+        signatures: verifies the identity of subscribing clients.
+        me: the message that proves this coordinator's identity to clients.
+        owner: the coordinator, which receives the requests.
     """
 
     def __init__(
@@ -110,7 +116,7 @@ class ClientSessions:
     # ---- connections ----------------------------------------------------------------------------------
 
     def admit(self, known: Known) -> None:
-        """Takes a connection of a worker or a driver."""
+        """Starts serving a connection from a worker or driver, and sends it this coordinator's identity."""
         link = IncomingConnection(known, FROM_CLIENT.size_max, self._take, self._end)
         self._links[link] = None
         link.send(TO_CLIENT.encode(self._me))
@@ -124,8 +130,9 @@ class ClientSessions:
                 self._listen(link, message)
             case Order():
                 request = decode_request(message.request)
-                if request.client != link.name:  # a client has one request at a time, whatever it calls itself
-                    raise ProtocolError("it sent a request in another client's name")
+                # Other names would bypass the limit of one request per client at a time.
+                if request.client != link.name:
+                    raise ProtocolError("the client sent a request in another client's name")
                 self._owner.take_request(request)
             case AskProof():
                 if signature := self._owner.prove(message.step):
@@ -135,15 +142,16 @@ class ClientSessions:
             case AskPiece() if link.name and link.connection.waiting < ASKED_BYTES_MAX:
                 self._owner.take_blobs(link.name, message)
             case OfferBlobs() | BlobPiece() if link.name and link.peer.role is Role.DRIVER:
-                # Others could fill the disk.
+                # Only drivers may upload, because other clients could fill the disk.
                 self._owner.take_blobs(link.name, message)
 
     def _listen(self, link: IncomingConnection, message: Listen) -> None:
-        public = key_of_client(message.client)
-        if not self._signatures.holds(public, listening(self._binding), message.proof):
-            raise AuthenticationError("it subscribed in another client's name")
+        """Authenticates a subscription, drops acknowledged pieces, and resends the rest if it is a new one."""
+        public_key = key_of_client(message.client)
+        if not self._signatures.holds(public_key, listening(self._binding), message.proof):
+            raise AuthenticationError("the client subscribed in another client's name")
         if link.name not in ("", message.client):
-            raise ProtocolError("it uses two names")
+            raise ProtocolError("the client uses two names on one connection")
         client = self._clients.setdefault(message.client, _Client())
         if client.link is not link:
             self._owner.meet(message.client)
@@ -160,6 +168,7 @@ class ClientSessions:
                     link.send(TO_CLIENT.encode(piece))
 
     def _end(self, link: IncomingConnection, error: MrcoreError | None = None) -> None:
+        """Cleans up a closed connection. Reports the client as gone at once only if it closed in an orderly way."""
         if error is not None:
             self._owner.note(f"refused a client: {error}")
         self._links.pop(link, None)
@@ -178,15 +187,16 @@ class ClientSessions:
         self._owner.lose(name, client.number, is_broken=is_broken)
 
     def look(self, callers: Mapping[str, int]) -> None:
-        """Reports clients that have been away for long.
+        """Reports the clients that have been disconnected for longer than :data:`GONE_S`.
 
         Args:
-            callers: those that the machine speaks with, and the numbers of their connections.
+            callers: the state machine's current clients, with their connection numbers.
         """
-        for link in [one for one in self._links if one.connection.end is End.SILENT]:
-            self._end(link)  # it has taken too little, and the loop does not watch it any more
+        for link in [link for link in self._links if link.connection.end is End.SILENT]:
+            self._end(link)  # the client read too slowly, and the loop no longer watches it
         for name, number in callers.items():
-            if name not in self._clients:  # else it knows better: the machine may not have heard of its next connection
+            # Keep an existing entry, which may have a newer connection than the state machine knows.
+            if name not in self._clients:
                 self._clients[name] = _Client()
                 self._clients[name].number = number
         for name, client in list(self._clients.items()):
@@ -194,21 +204,21 @@ class ClientSessions:
                 self._lose(name, client, is_broken=True)
 
     def close(self) -> None:
-        """Ends all connections."""
+        """Closes all connections."""
         for link in list(self._links):
             link.connection.close()
         self._links.clear()
 
-    # ---- what clients are told --------------------------------------------------------------------------
+    # ---- output to clients --------------------------------------------------------------------------
 
     def send(self, name: str, message: ToClient) -> None:
-        """Sends a client a message, if it is here."""
+        """Sends a message to a client, or drops it if the client is not connected."""
         client = self._clients.get(name)
         if client is not None and client.link is not None:
             client.link.send(TO_CLIENT.encode(message))
 
     def say(self, name: str, piece: Said) -> None:
-        """Tells a client what the cluster says, now or when it comes back."""
+        """Buffers a piece of the state machine's output, and sends it to the client now or after it reconnects."""
         client = self._clients.setdefault(name, _Client())
         if (piece.connection, piece.number) <= (client.number, client.have):
             return
@@ -220,7 +230,7 @@ class ClientSessions:
             client.link.send(TO_CLIENT.encode(piece))
 
     def forget(self) -> None:
-        """Hears that all will be said again."""
+        """Drops all buffered output, because the state machine will emit it again during replay."""
         for client in self._clients.values():
             client.pieces.clear()
             client.held = 0

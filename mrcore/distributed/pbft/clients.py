@@ -1,6 +1,6 @@
-"""How clients of the ordered log are called: coordinators by their number, and all others by their public key.
+"""The names of PBFT clients. Coordinators are named by their number, and all other clients by their public key.
 
-So whoever knows a name can check what its owner has signed, and nobody has to keep a list.
+A name is therefore enough to verify its owner's signatures, and no registry of clients is needed.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import binascii
 _LISTEN = b"mrcore listen 1\n"
 _SPEAK = b"mrcore speak 1\n"
 _COORDINATOR = "coordinator-"
-_CHARACTERS = 43  # of a public key in base64 without padding
+_CHARACTERS = 43  # the length of a public key in base64 without padding
 
 
 def name_of_client(public: bytes) -> str:
@@ -20,7 +20,7 @@ def name_of_client(public: bytes) -> str:
 
 
 def key_of_client(name: str) -> bytes:
-    """Returns the public key of a client; empty: nobody can be called so."""
+    """Returns the public key in a client's name, or empty bytes if the name is invalid."""
     if len(name) != _CHARACTERS:
         return b""
     try:
@@ -30,40 +30,40 @@ def key_of_client(name: str) -> bytes:
 
 
 def name_of_coordinator(number: int) -> str:
-    """Returns what coordinator ``number``, counted from 0, is called as a client."""
+    """Returns the client name of the coordinator with the given zero-based number."""
     return f"{_COORDINATOR}{number}"
 
 
 def is_coordinator(name: str) -> bool:
-    """Whether this is the name of a coordinator. Who has signed it is another question."""
+    """Returns whether a name has the coordinator prefix. This does not authenticate it."""
     return name.startswith(_COORDINATOR)
 
 
 def number_of_coordinator(name: str) -> int:
-    """Returns the number in the name of a coordinator; -1: none is called so.
+    """Returns the number in a coordinator's name, or -1 if the name is not canonical.
 
-    Each has one name. With another one, as ``coordinator-01``, it would count as two.
+    An alias such as ``coordinator-01`` is rejected, because it would let one coordinator count twice.
     """
-    word = name.removeprefix(_COORDINATOR)
-    number = int(word) if word.isascii() and word.isdigit() and len(word) < 3 else -1
+    digits = name.removeprefix(_COORDINATOR)
+    number = int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 3 else -1
     return number if name == name_of_coordinator(number) else -1
 
 
 def listening(binding: bytes) -> bytes:
-    """Returns what a client signs to hear what is said to it.
+    """Returns the bytes that a client signs to subscribe to its output.
 
     Args:
-        binding: the hash of the certificate of the coordinator that it speaks with.
+        binding: the hash of the certificate of the coordinator that it is connected to.
     """
     return _LISTEN + binding
 
 
 def speaking(binding: bytes) -> bytes:
-    """Returns what a coordinator signs to be believed that it is the one that a client has called.
+    """Returns the bytes that a coordinator signs to prove its identity to a client.
 
-    All coordinators have the same tokens. So without this, one that lies could answer in the place of another one.
+    All coordinators have the same tokens, so without this proof a Byzantine one could impersonate another.
 
     Args:
-        binding: the hash of its certificate.
+        binding: the hash of the coordinator's certificate.
     """
     return _SPEAK + binding

@@ -1,20 +1,20 @@
-"""The whole coordinator of a cluster as a function of requests: the same ones in the same order lead to the same words.
+"""The whole coordinator as a deterministic state machine: the same sequence of requests gives the same output.
 
-Each replica of :mod:`mrcore.cluster.pbft` has one. A liar among them can say to workers what he likes: they do
-what f + 1 replicas say::
+Each replica of :mod:`mrcore.cluster.pbft` runs one. A Byzantine replica can send workers anything, but they act only on
+output that f + 1 replicas agree on::
 
-    requests, each with a time --> ClusterServer, with connections that have no sockets --> what is said to each client
+    timestamped requests --> ClusterServer, with in-memory connections --> the output for each client
 
-**States.** A server cannot be put into bytes as it is. So a state is the ledger with which its *life* has begun, and
-all requests since. Whoever gets a state plays them again. When they have become too many, all replicas begin a new
-life, as a coordinator does that starts again: workers connect anew, and go on with what they run.
+**State.** A running server cannot be serialized. The state is therefore the ledger at the start of the current
+incarnation (or *life*), plus all requests since, and restoring it replays them. When there are too many, all replicas
+start a new incarnation, like a restarted coordinator: workers reconnect and continue their attempts.
 
-**Keys** may be replaced while the coordinators are down, and requests from before then run again. So what a request
-comes to does not depend on today's keys: it names the key that has let its client in. Whether that key counts, replicas
-ask before they vote for the request (:meth:`ClusterMachine.admits`).
+**Keys** may be replaced while the coordinators are down, and older requests are replayed afterwards. A request's result
+must therefore not depend on the current keys, so each request names the key that authorized its client. Replicas check
+that this key is current before they vote for the request (:meth:`ClusterMachine.admits`).
 
-**A defect** that a request brings to light hits all replicas alike. They leave the request out, and begin a new life.
-Requests that were ordered together then run one by one, because the others are those of innocent clients.
+**A bug** that a request triggers affects all replicas alike. They skip the request and start a new incarnation. The
+requests of its batch are then run one at a time, so that those of other clients are not lost.
 """
 
 from __future__ import annotations
@@ -71,40 +71,40 @@ if TYPE_CHECKING:
     from mrcore.wire.ordered_messages import Introduction
 
 EVENTS_BYTES = 4 << 20
-"""A new life begins when the requests of this one have more bytes, and more than twice those of its ledger."""
+"""A new incarnation starts once the logged requests exceed both this size and twice the size of the ledger."""
 
 AWAY_NS = 12 * 3600 * 10**9
-"""A connection ends on which a client says nothing for so long, and none begins whose number is older.
+"""A connection is closed after this long without a request, and one with an older number is refused.
 
-Replicas remember for twice as long which requests of a client have run (``PbftConfig.client_ns``). So a coordinator
-that has kept old ones cannot have them run again when they are forgotten.
+A connection's number is its start time. Replicas remember a client's executed requests for twice this long
+(``PbftConfig.client_ns``), so a Byzantine coordinator cannot replay old requests once they are forgotten.
 """
 
 BUSY_NS = 250_000_000
 QUIET_NS = 2_000_000_000
-"""The time between two looks at the clock while a job runs, and otherwise."""
+"""The interval between clock ticks while a job is running, and otherwise."""
 
 
 class Outside(LocalBlobs, Protocol):
-    """What a machine has around it. Nothing of it comes back."""
+    """The state machine's side effects. They return nothing, so they cannot influence its state."""
 
     def say(self, client: str, connection: int, number: int, data: bytes, *, is_over: bool) -> None:
-        """Has something said to a client. It may be said again, with the same number."""
+        """Sends a numbered piece of output to a client. A replay may send it again with the same number."""
         ...
 
     def forget(self) -> None:
-        """Hears that all will be said again."""
+        """Called before a replay, which emits all output again."""
         ...
 
     def note(self, text: str) -> None: ...
 
 
 class Facts(NamedTuple):
-    """What is the same at all replicas, but for the tokens.
+    """The configuration of the state machine. It is identical on all replicas, except for the tokens.
 
     Attributes:
-        secret: keys of jobs are made from it.
-        members: whose words count.
+        secret: the secret from which job keys are derived.
+        members: the public keys of the coordinators, and those that authorize clients.
     """
 
     secret: bytes
@@ -114,29 +114,29 @@ class Facts(NamedTuple):
 
 
 class _Life(msgspec.Struct, frozen=True, array_like=True):
-    """What a life begins with."""
+    """The state at the start of an incarnation."""
 
     ledger: bytes
     time_ns: int
-    stamp: int  # the last one that was given
-    said: bytes  # a hash of all that was said
+    stamp: int  # the last timestamp issued
+    said: bytes  # the hash chain of all output so far
 
 
 class _Step(msgspec.Struct, frozen=True, array_like=True):
     """Requests that were ordered together."""
 
     time_ns: int
-    requests: tuple[tuple[str, bytes], ...]  # clients, and what they want
+    requests: tuple[tuple[str, bytes], ...]  # (client name, request data)
 
 
 class _State(msgspec.Struct, frozen=True, array_like=True, tag="cluster1"):
     life: _Life
     steps: list[_Step]
-    said: bytes  # as it is now, so that replicas notice if one has said something else
+    said: bytes  # the current output hash, so that replicas detect divergence
 
 
 class _Caller:
-    """A client's connection."""
+    """A client's ordered connection, as the state machine tracks it."""
 
     __slots__ = ("authority", "connection", "gone", "heard_ns", "name", "number", "said")
 
@@ -145,21 +145,21 @@ class _Caller:
         self.number = number
         self.authority = authority
         self.connection = connection
-        # pieces, and when the client has said something
+        # The number of output pieces so far, and the time of the client's last request.
         self.said = 0
         self.heard_ns = 0
-        self.gone: dict[str, bool] = {}  # coordinators that do not hear it any more, and whether it broke
+        self.gone: dict[str, bool] = {}  # the coordinators that lost the client, and whether the connection broke
 
 
 class ClusterMachine:
-    """See the module.
+    """Runs a :class:`ClusterServer` deterministically, driven only by the ordered requests.
 
     Args:
-        facts: see there.
-        outside: see there.
+        facts: the configuration that all replicas share.
+        outside: receives the output and other side effects.
 
     Attributes:
-        said: a hash of all that was said to clients.
+        said: a hash chain of all output sent to clients.
     """
 
     def __init__(self, facts: Facts, outside: Outside) -> None:
@@ -169,7 +169,7 @@ class ClusterMachine:
         self._begin(_Life(b"", 0, 0, b""))
 
     def _begin(self, life: _Life) -> None:
-        """Begins a life. The one before is closed."""
+        """Starts a fresh server from the given state, discarding the previous one."""
         facts = self._facts
         self._life = life
         self._steps = list[_Step]()
@@ -188,7 +188,7 @@ class ClusterMachine:
         self._loop.run(life.time_ns)
 
     def _begin_again(self) -> None:
-        """Closes this life, and begins the next one with what it has come to."""
+        """Closes the server, and starts the next incarnation from its final ledger."""
         ledger = self._server.coordinator.scheduler.snapshot()
         self._server.close()
         self._speak()
@@ -196,22 +196,22 @@ class ClusterMachine:
 
     @property
     def pause_ns(self) -> int:
-        """After so much time without a request, one is needed that tells the time; 0: none is."""
+        """How long the log may be idle before a request is needed to advance the time, or 0 for no limit."""
         if any(not job.outcome for job in self._server.coordinator.scheduler.ledger.jobs.values()):
             return BUSY_NS
         return QUIET_NS if self._callers else 0
 
     @property
     def callers(self) -> dict[str, int]:
-        """The clients that it speaks with, and the numbers of their connections."""
-        return {name: one.number for name, one in self._callers.items()}
+        """The connection number of each connected client, by client name."""
+        return {name: caller.number for name, caller in self._callers.items()}
 
     def metrics(self) -> str:
-        """Returns the metrics of the cluster. That changes nothing, so a replica may ask by itself."""
+        """Returns the cluster's metrics. This has no side effects, so it need not go through consensus."""
         return self._server.metrics.text()
 
     def outputs(self, step: str) -> tuple[Output, ...]:
-        """Returns what the tasks of a step have come to; nothing if they are not all done."""
+        """Returns the size and digest of each task output of a step, or nothing if it is incomplete or has ended."""
         job = self._server.coordinator.scheduler.ledger.jobs.get(step)
         if job is None or job.outcome or any(attempt < 0 for attempt in job.stages[-1].attempts):
             return ()
@@ -226,7 +226,7 @@ class ClusterMachine:
         return msgspec.msgpack.encode(_State(self._life, self._steps, self.said))
 
     def restore(self, data: bytes) -> None:
-        """Goes on from a state of this or another replica."""
+        """Restores a snapshot from any replica by replaying its requests."""
         state = msgspec.msgpack.decode(data, type=_State)
         self._outside.forget()
         self._begin(state.life)
@@ -235,34 +235,36 @@ class ClusterMachine:
             self._keep(step)
 
     def _keep(self, step: _Step) -> None:
+        """Adds an executed batch to the requests that a snapshot replays."""
         self._steps.append(step)
         self._size += sum([len(data) + 100 for _, data in step.requests])
 
     # ---- requests ---------------------------------------------------------------------------------
 
     def admits(self, request: Request) -> bool:
-        """Whether a request may be ordered now: its words name a key that lets such clients in. It changes nothing."""
+        """Returns whether a request may be ordered: it must name a current key for its role. Has no side effects."""
         try:
-            words = decode_ordered(request.data)
+            message = decode_ordered(request.data)
         except ProtocolError:
-            return True  # its client hears that it is refused
-        if not isinstance(words, Words):
+            return True  # executing it returns REFUSED to the client
+        if not isinstance(message, Words):
             return True
         members = self._facts.members
         keys = {Role.WORKER.value: members.join, Role.DRIVER.value: members.submit}
-        if words.introduction is None:
-            return words.authority in keys.values()
-        return words.authority == keys.get(words.introduction.role)
+        if message.introduction is None:
+            return message.authority in keys.values()
+        return message.authority == keys.get(message.introduction.role)
 
     def execute(self, time_ns: int, requests: Sequence[Request]) -> list[bytes]:
-        """Runs requests that were ordered together; returns what each has come to."""
-        step = _Step(time_ns, tuple([(one.client, one.data) for one in requests]))
+        """Executes a batch of ordered requests, and returns the result of each."""
+        step = _Step(time_ns, tuple([(request.client, request.data) for request in requests]))
         try:
             results = self._run(step)
         except Exception as error:
+            # Roll back by replaying the earlier requests, and then isolate the failing one.
             self.restore(msgspec.msgpack.encode(_State(self._life, self._steps, b"")))
             if len(requests) > 1:
-                return [self.execute(time_ns, [one])[0] for one in requests]
+                return [self.execute(time_ns, [request])[0] for request in requests]
             self._outside.note(f"skipped a request that cannot be executed: {told(error)}")
             self._begin_again()
             return [REFUSED]
@@ -270,9 +272,10 @@ class ClusterMachine:
         return results
 
     def _run(self, step: _Step) -> list[bytes]:
+        """Advances the time, feeds a batch of requests to the server, emits its output, and returns the results."""
         now_ns = max(self._time.now_ns, step.time_ns)
         self._time.now_ns = now_ns
-        for caller in [one for one in self._callers.values() if now_ns - one.heard_ns > AWAY_NS]:
+        for caller in [caller for caller in self._callers.values() if now_ns - caller.heard_ns > AWAY_NS]:
             self._end(caller, End.RESET)
         results = [self._take(client, data) for client, data in step.requests]
         self._loop.run(self._time.now_ns)
@@ -288,52 +291,58 @@ class ClusterMachine:
             return self._hear(client, message)
         return self._notice(client, message) if is_coordinator(client) else REFUSED
 
-    def _hear(self, client: str, words: Words) -> bytes:
+    def _hear(self, client: str, message: Words) -> bytes:
+        """Feeds a client's bytes to the server, opening its connection first if it is new.
+
+        Returns ``DONE``, ``REFUSED`` if the client is not admitted, or ``UNKNOWN`` for a stale or unknown connection.
+        """
         caller = self._callers.get(client)
-        if caller is None or caller.number < words.connection:
-            if words.introduction is None:
+        if caller is None or caller.number < message.connection:
+            if message.introduction is None:
                 return UNKNOWN
-            if abs(words.connection * 1000 - self._time.now_ns) > AWAY_NS:
+            if abs(message.connection * 1000 - self._time.now_ns) > AWAY_NS:
                 return REFUSED
-            if not self._is_let_in(client, words.introduction, words.authority):
+            if not self._is_let_in(client, message.introduction, message.authority):
                 return REFUSED
             if caller is not None:
                 self._end(caller, End.RESET)
-            caller = self._open(client, words.connection, words.introduction, words.authority)
-        elif caller.number > words.connection or caller.authority != words.authority:
+            caller = self._open(client, message.connection, message.introduction, message.authority)
+        elif caller.number > message.connection or caller.authority != message.authority:
             return UNKNOWN
         caller.heard_ns = self._time.now_ns
-        caller.connection.arrive(words.data)
+        caller.connection.arrive(message.data)
         self._loop.stir(caller.connection.fd)
-        if words.ending is not Ending.NOT:
-            self._end(caller, End.ORDERLY if words.ending is Ending.ORDERLY else End.RESET)
+        if message.ending is not Ending.NOT:
+            self._end(caller, End.ORDERLY if message.ending is Ending.ORDERLY else End.RESET)
         return DONE
 
-    def _is_let_in(self, client: str, who: Introduction, authority: bytes) -> bool:
-        role = Role(who.role)
+    def _is_let_in(self, client: str, introduction: Introduction, authority: bytes) -> bool:
+        """Returns whether ``authority`` has certified the client's key as that of a worker or driver."""
+        role = Role(introduction.role)
         if role not in (Role.WORKER, Role.DRIVER):
             return False
         return self._signatures.holds(
-            authority, certificate(role, who.identity, key_of_client(client)), who.certificate
+            authority, certificate(role, introduction.identity, key_of_client(client)), introduction.certificate
         )
 
     def _open(self, client: str, number: int, who: Introduction, authority: bytes) -> _Caller:
+        """Creates an in-memory connection for a client, and hands it to the server."""
         connection = OrderedConnection(next(self._fds), self._loop.watch)
         caller = _Caller(client, number, authority, connection)
         self._callers[client] = caller
         self._backend.admit(Known(connection, Peer(Role(who.role), who.identity, SPOKEN.newest, is_newer=False), b""))
         return caller
 
-    def _end(self, caller: _Caller, how: End) -> None:
-        """Lets the server see the end of a connection."""
+    def _end(self, caller: _Caller, end: End) -> None:
+        """Signals the end of a connection to the server, flushes its output, and removes the client."""
         if not caller.connection.has_ended:
-            caller.connection.end = how
+            caller.connection.end = end
             self._loop.stir(caller.connection.fd)
         self._say(caller)
         del self._callers[caller.name]
 
     def _notice(self, coordinator: str, message: Noticed) -> bytes:
-        """Hears that a coordinator does not hear some clients. One may lie, so f + 1 have to say it."""
+        """Records that a coordinator lost some clients. Since f may lie, f + 1 reports close a connection."""
         needed = self._facts.members.faulty + 1
         for client, number, is_broken in message.gone:
             caller = self._callers.get(client)
@@ -341,11 +350,11 @@ class ClusterMachine:
                 continue
             caller.gone[coordinator] = is_broken
             if len(caller.gone) >= needed:
-                is_sure = len([one for one in caller.gone.values() if not one]) >= needed
-                self._end(caller, End.ORDERLY if is_sure else End.RESET)
+                is_orderly = len([was_broken for was_broken in caller.gone.values() if not was_broken]) >= needed
+                self._end(caller, End.ORDERLY if is_orderly else End.RESET)
         return DONE
 
-    # ---- what is said -------------------------------------------------------------------------------
+    # ---- output -------------------------------------------------------------------------------
 
     def _speak(self) -> None:
         for caller in list(self._callers.values()):
@@ -354,13 +363,14 @@ class ClusterMachine:
                 del self._callers[caller.name]
 
     def _say(self, caller: _Caller) -> None:
+        """Emits a client's pending output as numbered pieces, and adds each to the hash chain."""
         data = caller.connection.take()
         is_over = caller.connection.has_ended
         for start in range(0, max(len(data), int(is_over)), PIECE_BYTES_MAX):
             piece = data[start : start + PIECE_BYTES_MAX]
             caller.said += 1
-            hashed = hashlib.sha256(self.said + f"{caller.name} {caller.number} {caller.said} ".encode())
-            hashed.update(piece)
-            self.said = hashed.digest()
+            hasher = hashlib.sha256(self.said + f"{caller.name} {caller.number} {caller.said} ".encode())
+            hasher.update(piece)
+            self.said = hasher.digest()
             is_last = is_over and start + PIECE_BYTES_MAX >= len(data)
             self._outside.say(caller.name, caller.number, caller.said, piece, is_over=is_last)

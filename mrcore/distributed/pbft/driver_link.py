@@ -1,4 +1,4 @@
-"""A driver's connection to coordinators that check each other."""
+"""A driver's connection to a group of PBFT coordinators."""
 
 from __future__ import annotations
 
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
 
 
 class OrderedDriverLink(DriverLink):
-    """See :class:`mrcore.distributed.driver.driver_link.DriverLink`.
+    """A :class:`mrcore.distributed.driver.driver_link.DriverLink` whose messages are ordered by PBFT.
 
-    Files go to all coordinators, before a step does.
+    A step's files are offered to all coordinators before the step is submitted.
     """
 
     def __init__(self, loop: EventLoop, opening: OpenJob, owner: LinkOwner, party: Party) -> None:
@@ -41,15 +41,15 @@ class OrderedDriverLink(DriverLink):
 
     def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
         self._group = QuorumLink(self._loop, party, connected, fail, self._hear)
-        self._group.files.late = lambda step, why: self._owner.take(JobWaits(step, why))
+        self._group.files.late = lambda step, reason: self._owner.take(JobWaits(step, reason))
         return self._group
 
     def _hear(self, message: AskPiece | BlobPiece | None) -> None:
-        if isinstance(message, AskPiece):  # a driver asks for nothing
+        if isinstance(message, AskPiece):  # a driver only serves pieces, and never requests any
             self._owner.take(message)
 
     def say(self, message: FromDriver) -> bool:
-        """Sends a message. Pieces of files need no order."""
+        """Sends a message. File pieces bypass consensus."""
         if isinstance(message, BlobPiece):
             self._group.files.answer(message)
             return True
@@ -57,40 +57,40 @@ class OrderedDriverLink(DriverLink):
 
     def submit(self, step: str, submission: Submission) -> None:
         """Submits a step when enough coordinators have its files."""
-        then = super().submit
-        self._group.files.spread(step, blobs_of(submission.payload), lambda: then(step, submission))
+        submit_step = super().submit
+        self._group.files.spread(step, blobs_of(submission.payload), lambda: submit_step(step, submission))
 
     def pass_on(self, message: ToDriver) -> None:
-        """Adds what each coordinator says of itself to what they agree on."""
+        """Delivers a message to the owner, first adding each replica's own status to a cluster view."""
         if isinstance(message, View):
             self._group.status_query.ask(lambda log: self._owner.take(msgspec.structs.replace(message, log=log)))
         else:
             super().pass_on(message)
 
     def prove(self, step: str, stage: StageLedger, told: Callable[[object], None]) -> None:
-        """Gets signatures for what a step has come to."""
+        """Collects a quorum of signatures for a step's outputs, and passes the proof, or None, to the callback."""
         outputs = certified(stage)
         checks = tuple(stage.checks)
         members = self._party.tokens.secret(GROUP)
         self._group.proofs.ask(
             step,
             statement(step, outputs),
-            lambda found: told(SignedStep(step, outputs, checks, members, found) if found else None),
+            lambda signatures: told(SignedStep(step, outputs, checks, members, signatures) if signatures else None),
         )
 
 
 def link_to_group(
     addresses: Sequence[Address], tokens: TokenSource
 ) -> Callable[[EventLoop, OpenJob, LinkOwner], DriverLink]:
-    """Returns what makes the link of a driver to coordinators that check each other.
+    """Returns a factory of links from a driver to a PBFT group.
 
     Args:
-        addresses: as the user has named them. The list in the token file is the one that counts.
-        tokens: of a driver.
+        addresses: the coordinators that the user named. The list in the token file is authoritative.
+        tokens: a driver's token file.
 
     Raises:
-        InputError: the token file is damaged.
-        UsageError: it belongs to other coordinators, or not to a driver.
+        InputError: the token file is corrupt.
+        UsageError: the token file belongs to other coordinators, or is not a driver's.
     """
     party = party_at(addresses, tokens, Role.DRIVER, "driver")
     return lambda loop, opening, owner: OrderedDriverLink(loop, opening, owner, party)

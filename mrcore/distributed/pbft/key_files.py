@@ -1,12 +1,12 @@
-"""Makes the files with tokens and keys of a cluster whose coordinators check each other.
+"""Generates the token and key files of a cluster with PBFT coordinators.
 
 =====================  ================================================================================
 file                   is for
 =====================  ================================================================================
 ``coordinator-N.keys`` the machine of coordinator N, and no other one
 ``worker.keys``        the machines of workers
-``driver.keys``        those who run jobs
-``owner.keys``         nobody: it signs the list of coordinators. Keep it where no network is.
+``driver.keys``        users who run jobs
+``owner.keys``         offline storage: it only signs the list of coordinators
 =====================  ================================================================================
 
 Each is a token file: see :mod:`mrcore.net.tokens`.
@@ -45,21 +45,22 @@ DRIVER = "driver.keys"
 
 
 def coordinator_file(number: int) -> str:
-    """Returns the name of the file of a coordinator, by its number from 1."""
+    """Returns the key file name of the coordinator with the given one-based number."""
     return f"coordinator-{number}.keys"
 
 
 def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = False) -> Membership:
-    """Writes the files; returns the list of coordinators.
+    """Writes all key files of a cluster, and returns its membership list.
 
     Args:
-        folder: for the files. It is made if it is not there.
-        addresses: of the coordinators, in the order of their numbers.
-        replace: makes new keys for a cluster whose owner's file is in the folder. Outputs of its jobs stay valid.
+        folder: the directory for the files, which is created if necessary.
+        addresses: the coordinators' addresses, in the order of their numbers.
+        replace: generate new keys for the cluster whose owner file is in the directory. The outputs of its jobs stay
+            valid.
 
     Raises:
-        UsageError: these are not 3f + 1 coordinators or not as many as before, or there is no owner's file.
-        OutputExistsError: there are files already, or they cannot be written.
+        UsageError: the number of coordinators is not 3f + 1 or has changed, or the owner file is missing.
+        OutputExistsError: the files already exist, or cannot be written.
     """
     if len(addresses) % 3 != 1 or len(addresses) < 4:
         raise UsageError(f"--peers names {len(addresses)} coordinators: use 4 for 1 Byzantine fault, 7 for 2, 10 for 3")
@@ -76,7 +77,7 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
     members = Membership(
         serial,
         tuple(map(str, addresses)),
-        tuple([one.public for one in coordinators]),
+        tuple([key.public for key in coordinators]),
         join.public,
         submit.public,
         owner.public,
@@ -92,7 +93,7 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
             coordinator_file(number): [*tokens.values(), line_of(SIGN, key.seed), secret, group]
             for number, key in enumerate(coordinators, 1)
         },
-        OWNER: [line_of(SIGN, owner.seed), secret, group],  # last, so that it tells that all others are there
+        OWNER: [line_of(SIGN, owner.seed), secret, group],  # written last, so its presence implies all the others
     }
     for name, lines in files.items():
         text = b"\n".join([b"# " + _WHAT[name.partition("-")[0].partition(".")[0]].encode(), *lines, b""])
@@ -115,7 +116,7 @@ def _earlier(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
         raise UsageError(f"no keys to replace: {shown(path)}: name the directory with the owner's file")
     tokens = TokenSource(path)
     members = decode_membership(tokens.secret(GROUP), tokens.where)
-    if size != len(members.addresses):  # what the old ones have agreed on would be no quorum's word any more
-        how = "name the same number, or create a new cluster without --replace"
-        raise UsageError(f"--peers names {size} coordinators, and the cluster has {len(members.addresses)}: {how}")
+    if size != len(members.addresses):  # with another size, past agreements would no longer be quorums
+        remedy = "name the same number, or create a new cluster without --replace"
+        raise UsageError(f"--peers names {size} coordinators, and the cluster has {len(members.addresses)}: {remedy}")
     return SigningKey(tokens.secret(SIGN)), members.serial + 1, tokens.secret(STATE)

@@ -1,8 +1,7 @@
-"""Who belongs to a cluster whose coordinators check each other: a list that its owner has signed.
+"""The membership of a PBFT cluster: a list of public keys, signed by the cluster's owner.
 
-The owner's key signs the list, and nothing else, so it can be kept where no network is. A *join* key signs the keys of
-workers, and a *submit* key those of drivers. Coordinators know the public halves alone: none of them can make up a
-worker or a driver.
+The owner's key signs only this list, so it can be kept offline. A *join* key signs the keys of workers, and a *submit*
+key signs the keys of drivers. Coordinators know only the public halves, so none of them can forge a worker or a driver.
 """
 
 from __future__ import annotations
@@ -29,14 +28,14 @@ _Text = Annotated[str, msgspec.Meta(min_length=1, max_length=300)]
 
 
 class Membership(msgspec.Struct, frozen=True, array_like=True, tag="members1"):
-    """See the module.
+    """The coordinators of a PBFT cluster, and the keys that authorize its clients.
 
     Attributes:
-        serial: grows each time that the owner signs a list for the cluster.
-        addresses: of the coordinators, HOST:PORT, in the order of their numbers.
+        serial: increases each time the owner signs a list for the cluster.
+        addresses: the coordinators' addresses as HOST:PORT, in the order of their numbers.
         coordinators: their public keys.
-        join, submit: the public keys that let workers and drivers in.
-        owner: the public key that has signed this.
+        join, submit: the public keys that authorize workers and drivers, respectively.
+        owner: the public key that signed this list.
     """
 
     serial: Annotated[int, msgspec.Meta(ge=1)]
@@ -48,17 +47,17 @@ class Membership(msgspec.Struct, frozen=True, array_like=True, tag="members1"):
 
     @property
     def faulty(self) -> int:
-        """How many coordinators may lie."""
+        """The number of Byzantine coordinators that the group tolerates."""
         return (len(self.coordinators) - 1) // 3
 
     @property
     def fingerprint(self) -> str:
-        """What people compare: it is the same for all lists of one owner."""
+        """The cluster's id for users to compare. It is the same for all lists of one owner."""
         return hashlib.sha256(self.owner).hexdigest()[:32]
 
     @property
     def name(self) -> str:
-        """What no other list is called, even if its owner has signed two with one number."""
+        """A unique id of this list, even if its owner has signed two lists with the same serial number."""
         return hashlib.sha256(msgspec.msgpack.encode(self)).hexdigest()[:32]
 
 
@@ -68,39 +67,42 @@ class _Signed(msgspec.Struct, frozen=True, array_like=True):
 
 
 def encode_membership(membership: Membership, owner: SigningKey) -> bytes:
-    """Returns a list with the signature of its owner."""
+    """Returns an encoded membership list, signed with the owner's key."""
     data = msgspec.msgpack.encode(membership)
     return msgspec.msgpack.encode(_Signed(data, owner.sign(_DOMAIN + data)))
 
 
 def decode_membership(data: bytes, where: str) -> Membership:
-    """Returns a list whose signature holds.
+    """Decodes a membership list, and verifies its signature.
 
     Args:
-        where: names the place in errors.
+        where: the source of the data, for error messages.
 
     Raises:
-        InputError: somebody has changed the list, or it is none.
+        InputError: the list is malformed or has been altered.
     """
     try:
         signed = msgspec.msgpack.decode(data, type=_Signed)
-        found = msgspec.msgpack.decode(signed.list, type=Membership)
+        membership = msgspec.msgpack.decode(signed.list, type=Membership)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise InputError(f"invalid list of coordinators: {where}: {error}: copy the file again") from None
-    size = len(found.coordinators)
-    if size != len(found.addresses) or size % 3 != 1:
-        raise InputError(f"{size} keys for {len(found.addresses)} coordinators: {where}: copy the file again")
-    if not SignatureVerifier().holds(found.owner, _DOMAIN + signed.list, signed.signature):
+    size = len(membership.coordinators)
+    if size != len(membership.addresses) or size % 3 != 1:
+        raise InputError(
+            f"the list of coordinators has {size} keys for {len(membership.addresses)} coordinators: {where}: copy "
+            "the file again"
+        )
+    if not SignatureVerifier().holds(membership.owner, _DOMAIN + signed.list, signed.signature):
         raise InputError(f"the list of coordinators is not signed by its owner: {where}: copy the file again")
-    return found
+    return membership
 
 
 def certificate(role: Role, identity: str, public: bytes) -> bytes:
-    """Returns what a join or submit key signs to let somebody in.
+    """Returns the bytes that a join or submit key signs to authorize a client.
 
     Args:
         role: worker or driver.
-        identity: the name of the process.
-        public: its own key, with which it signs all that it says.
+        identity: the name of the client's process.
+        public: the client's own public key, which verifies all its requests.
     """
     return _CERTIFICATE + bytes([role.value]) + public + identity.encode()

@@ -1,7 +1,8 @@
 """The backend of a PBFT coordinator, all of whose actions must follow from the ordered requests.
 
-:class:`mrcore.distributed.coordinator.server.ClusterServer` runs here as on a machine of its own. But the time is that
-of the last request, nothing is written, because the requests are final already, and nobody is dialled.
+:class:`mrcore.distributed.coordinator.server.ClusterServer` runs unchanged on these deterministic substitutes. The time
+is that of the last request, nothing is written because the requests are already committed, and no connection is
+dialled.
 """
 
 from __future__ import annotations
@@ -28,10 +29,10 @@ if TYPE_CHECKING:
 
 
 class LocalBlobs(Protocol):
-    """Has the files of jobs on this machine. What it does changes nothing that others see."""
+    """This replica's store of job files. Its actions do not affect the replicated state."""
 
     def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
-        """Gets what is missing of a step's files."""
+        """Downloads any of a step's files that are missing here."""
         ...
 
     def pin(self, owner: str, names: Sequence[str]) -> None: ...
@@ -39,42 +40,40 @@ class LocalBlobs(Protocol):
 
 
 class OrderTime:
-    """The time of the last request, in nanoseconds since 1970; see
-    :class:`mrcore.distributed.coordinator.machine.Time`.
-    """
+    """A :class:`mrcore.distributed.coordinator.machine.Time` whose clocks show the time of the last request."""
 
     def __init__(self, now_ns: int) -> None:
         self.now_ns = now_ns
 
     def monotonic(self) -> float:
-        """Seconds."""
+        """Returns the time of the last request in seconds."""
         return self.now_ns / 1e9
 
     def monotonic_ns(self) -> int:
-        """Nanoseconds."""
+        """Returns the time of the last request in nanoseconds."""
         return self.now_ns
 
     def time_ns(self) -> int:
-        """Nanoseconds since 1970."""
+        """Returns the time of the last request in nanoseconds since 1970."""
         return self.now_ns
 
 
 class NoPorts:
-    """Believes workers that others can fetch from them: each coordinator may see another thing."""
+    """Assumes that workers' data ports are reachable, because a real probe could differ between replicas."""
 
     def check(self, worker: str, addresses: tuple[str, ...], then: Callable[[str], None]) -> None:
-        """Says that somebody can."""
+        """Reports success without probing the port."""
         then("")
 
     def doubt(self, coordinator: Coordinator, output: AttemptId, reason: LossReason) -> None:
-        """Does nothing: other readers say the same if a worker is not to be reached."""
+        """Does nothing. If a worker is really unreachable, other readers will report it too."""
 
 
 class TaskReferences:
-    """Has workers find their tasks in the driver's files themselves: a coordinator may not have these yet."""
+    """Sends workers references to tasks instead of the tasks, because a replica may not have the blobs yet."""
 
     def task(self, step: str, payload: bytes, stage: int, number: int) -> bytes:
-        """Returns where a task is."""
+        """Returns an encoded reference to a task in its step's blob."""
         blob = decode_payload(payload).tasks[stage]
         return encode_reference(blob.name, blob.size, number)
 
@@ -83,7 +82,7 @@ class TaskReferences:
 
 
 class NoJournal:
-    """Has nothing to write."""
+    """A journal writer that writes nothing, because the ordered requests are already durable."""
 
     is_writing = False
     took_ns = 0
@@ -94,7 +93,7 @@ class NoJournal:
         self._done = done
 
     def write(self, batch: Batch) -> None:
-        """Says that it is done."""
+        """Reports the batch as written immediately."""
         self._done(batch, None)
 
     def close(self) -> None:
@@ -102,9 +101,9 @@ class NoJournal:
 
 
 class OrderedLog:
-    """See :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog`.
+    """A :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog` that stores nothing.
 
-    All that follows from requests is final.
+    Every record follows from committed requests, so it is committed already.
     """
 
     size = 0
@@ -129,36 +128,36 @@ class OrderedLog:
 
 
 class ClaimedBlobs(BlobStore):
-    """Says that all files are here. A driver asks for nothing before enough coordinators have them."""
+    """A blob store that claims to have every blob. A driver submits a step only after a quorum has its files."""
 
-    def __init__(self, files: LocalBlobs) -> None:  # that of the base class looks into a directory
+    def __init__(self, files: LocalBlobs) -> None:  # skips the base constructor, which scans a directory
         self._files = files
 
     def __contains__(self, name: str) -> bool:
         return True
 
     def size(self, name: str) -> int:
-        """Returns enough bytes for a million tasks: nobody here knows how many there are, and each takes memory."""
+        """Returns a fixed size that allows a million tasks. The real size is unknown, and each task costs memory."""
         return 8 << 20
 
     def path(self, name: str) -> bytes:
-        """Raises KeyError: workers ask each coordinator by itself."""
+        """Raises KeyError, because workers request blobs from individual replicas, outside of consensus."""
         raise KeyError(name)
 
     def pin(self, owner: str, names: Iterable[str]) -> None:
-        """Keeps files."""
+        """Protects blobs in the local store from eviction."""
         self._files.pin(owner, list(names))
 
     def unpin(self, owner: str) -> None:
-        """Lets files go."""
+        """Releases the blobs that ``owner`` pinned in the local store."""
         self._files.unpin(owner)
 
 
 class OrderedBackend:
-    """See :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`.
+    """The :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend` inside the PBFT state machine.
 
     Attributes:
-        admit: takes a new connection.
+        admit: hands a new connection to the server.
     """
 
     addresses: tuple[str, ...] = ()
@@ -172,20 +171,20 @@ class OrderedBackend:
         self.admit: Callable[[Known], None]
 
     def open_log(self) -> OrderedLog:
-        """Returns what earlier lives have come to."""
+        """Returns a log that starts with the ledger of the previous incarnation."""
         return OrderedLog(self._ledger)
 
     def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
-        """Takes what is to be done with connections."""
+        """Stores the server's connection handler, which the state machine calls."""
         self.admit = admit
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Gets what is missing here. The driver has seen to it that enough coordinators have the files."""
+        """Starts downloading missing blobs, and calls back at once: the driver has ensured that a quorum has them."""
         self._files.settle(step, blobs)
         told()
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
-        """All that is said here was agreed on."""
+        """Calls back immediately, because every request that runs here has gone through consensus."""
         told(None)
 
     def stop_listening(self) -> None:

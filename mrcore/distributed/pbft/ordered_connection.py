@@ -1,4 +1,4 @@
-"""The cluster's end of an ordered connection: bytes go in and come out, and no socket is there."""
+"""The cluster's end of an ordered connection: a byte stream carried by PBFT requests instead of a socket."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ if TYPE_CHECKING:
 
 
 class OrderedConnection:
-    """See :class:`mrcore.net.greeting.PeerConnection`.
+    """An in-memory :class:`mrcore.net.greeting.PeerConnection` between the state machine and its server.
 
     Attributes:
-        has_ended: whether the cluster has closed it.
+        has_ended: whether the server has closed the connection.
     """
 
     binding = None
@@ -30,17 +30,17 @@ class OrderedConnection:
     # ---- for the server, as with a socket --------------------------------------------------------
 
     def send(self, data: bytes) -> None:
-        """Says something.
+        """Buffers bytes for the client.
 
         Raises:
-            BrokenPipeError: the connection is over.
+            BrokenPipeError: the connection is closed.
         """
         if self.has_ended or self.end is not None:
             raise BrokenPipeError
         self._unsent += data
 
     def receive(self, size_max: int = RECEIVE_BYTES) -> bytes | None:
-        """Returns what has come; no bytes at the end, None if there is nothing now."""
+        """Returns the received bytes, empty bytes at EOF, or None if nothing is available yet."""
         if self.has_ended:
             return b""
         data = bytes(self._arrived[:size_max])
@@ -48,30 +48,30 @@ class OrderedConnection:
         return data or (None if self.end is None else b"")
 
     def go_on(self) -> None:
-        """Does nothing: there is always room."""
+        """Does nothing, because sending never blocks."""
 
     def close(self) -> None:
-        """Ends the connection behind what was said."""
+        """Closes the connection. Buffered output is still delivered."""
         self.end = self.end or End.OURS
         self.has_ended = True
         self._watch(self.fd, 0)
 
     def abort(self) -> None:
-        """Ends the connection. What was said is said all the same."""
+        """Closes the connection like :meth:`close`, so buffered output is still delivered."""
         self.close()
 
     def move(self, watch: Callable[..., None]) -> None:
-        """Has another loop watch it."""
+        """Moves the connection to another event loop."""
         self._watch = watch
 
     # ---- for the machine -------------------------------------------------------------------------
 
     def arrive(self, data: bytes) -> None:
-        """Takes what the client has said."""
+        """Appends bytes from the client for the server to read."""
         self._arrived += data
 
     def take(self) -> bytes:
-        """Returns what the server has said, and forgets it."""
+        """Returns and clears the server's buffered output."""
         data = bytes(self._unsent)
         self._unsent.clear()
         return data

@@ -7,7 +7,7 @@
 
 The state directory is that of :mod:`mrcore.distributed.coordinator.server`, with these additions::
 
-    pbft/           this coordinator's votes, and its last states
+    pbft/           this coordinator's votes, and its latest checkpoints
     seat            which coordinator of which cluster it is
 """
 
@@ -62,7 +62,7 @@ TICK_S = 1.0
 
 
 class Ordered(msgspec.Struct, frozen=True, array_like=True, tag="ordered"):
-    """A message of a replica to another one."""
+    """A PBFT protocol message between two replicas."""
 
     message: Message
 
@@ -121,25 +121,27 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self.runner = PbftRunner(
             self.loop, Identity(self.number, self._key.sign, self._verify), config, disk, self.machine, self
         )
-        me = (Role.PEER, str(self.number))
+        identity = (Role.PEER, str(self.number))
         tokens = options.tokens
         self._links = {
-            number: ReplicaConnection(self.loop, parse_addresses(members.addresses[number], 0)[0], me, tokens, self)
+            number: ReplicaConnection(
+                self.loop, parse_addresses(members.addresses[number], 0)[0], identity, tokens, self
+            )
             for number in others
         }
-        self._incoming: dict[IncomingConnection, None] = {}  # of other coordinators
+        self._incoming: dict[IncomingConnection, None] = {}  # connections from other coordinators
         self._next_tick_ns = 0
         self._was_behind = False
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
-        """Calls ``told`` with the metrics of the cluster, and with those of this process. Any thread may call this."""
+        """Passes the metrics of the cluster and of this process to the callback. Safe to call from any thread."""
         self.loop.soon(lambda: told(self.machine.metrics() + self.runner.times.text()))
 
-    def _verify(self, who: int | str, data: bytes, signature: bytes) -> bool:
+    def _verify(self, signer: int | str, data: bytes, signature: bytes) -> bool:
         """Verifies the signature of a coordinator or a client."""
-        if isinstance(who, str) and not is_coordinator(who):
-            return self._signatures.holds(key_of_client(who), data, signature)
-        number = number_of_coordinator(who) if isinstance(who, str) else who
+        if isinstance(signer, str) and not is_coordinator(signer):
+            return self._signatures.holds(key_of_client(signer), data, signature)
+        number = number_of_coordinator(signer) if isinstance(signer, str) else signer
         keys = self._members.coordinators
         return 0 <= number < len(keys) and self._signatures.holds(keys[number], data, signature)
 
@@ -168,7 +170,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._client_sessions.forget()
         pinned = self._pinned
         self._pinned = {}
-        for owner in pinned:  # steps may have ended of which this coordinator has not heard
+        for owner in pinned:  # some steps may have ended while this replica was behind
             self.unpin(owner)
 
     def note(self, text: str) -> None:
@@ -176,7 +178,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._note(text)
 
     def settle(self, step: str, blobs: Sequence[TaskBlob]) -> None:
-        """Gets the files of a step that are not here."""
+        """Downloads any of a step's files that are missing here."""
         self._files.soon(lambda: self._copies.settle(step, blobs))
 
     def pin(self, owner: str, names: Sequence[str]) -> None:
@@ -207,7 +209,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         self._files.soon(lambda: self._copies.take(client, message))
 
     def meet(self, client: str) -> None:
-        """Asks a client again for files that have not come."""
+        """Repeats outstanding file requests to a client that has reconnected."""
         self._files.soon(lambda: self._copies.met(client))
 
     def prove(self, step: str) -> bytes:
@@ -218,10 +220,11 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
     def lose(self, client: str, connection: int, *, is_broken: bool) -> None:
         """Reports a disconnected client to the group."""
         self._files.soon(lambda: self._copies.leave(client))
-        if self.machine.callers.get(client) == connection:  # else it has said goodbye
+        if self.machine.callers.get(client) == connection:  # otherwise the client has already closed it
             self.runner.notice(client, connection, is_broken=is_broken)
 
     def _send_blobs(self, name: str, message: Copying) -> None:
+        """Sends a blob transfer message to a coordinator if the name is a number, and otherwise to a client."""
         if not name.isdigit():
             assert not isinstance(message, OfferBlobs)
             self._client_sessions.send(name, message)
@@ -232,7 +235,7 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
 
     def on_connected(self, link: ReplicaConnection) -> None:
         """Introduces this replica."""
-        number = next(number for number, one in self._links.items() if one is link)
+        number = next(number for number, peer_link in self._links.items() if peer_link is link)
         link.send(msgspec.msgpack.encode(self._introduction(number)))
         self._files.soon(lambda: self._copies.met(str(number)))
 
@@ -268,15 +271,20 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         """Checks an introduction, and returns the number of the peer.
 
         Raises:
-            ProtocolError: it belongs to another cluster, or has another list of its members.
+            ProtocolError: the peer did not introduce itself, or has another version or membership list.
         """
-        mine = self._introduction(self.number)
+        expected = self._introduction(self.number)
         if not isinstance(message, Introduce) or message.name not in [str(number) for number in self._links]:
-            raise ProtocolError("it did not identify itself")
-        if message.release != mine.release:
-            raise ProtocolError(f"it runs mrcore {message.release}, and this one {mine.release}: install the same")
-        if message.group != mine.group:
-            raise ProtocolError("it has another list of coordinators: use the files of one 'coordinator keys' run")
+            raise ProtocolError("the peer did not identify itself")
+        if message.release != expected.release:
+            raise ProtocolError(
+                f"the peer runs mrcore {message.release}, but this coordinator runs {expected.release}: install the "
+                "same version"
+            )
+        if message.group != expected.group:
+            raise ProtocolError(
+                "the peer has another list of coordinators: use the files of one 'coordinator keys' run"
+            )
         return message.name
 
     def _take(self, link: IncomingConnection, payload: memoryview) -> None:
@@ -285,7 +293,8 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         match message:
             case Ordered():
                 self.runner.receive(message.message)
-            case AskPiece() | BlobPiece():  # drivers alone offer files: a coordinator could fill the disks of others
+            # Only drivers may offer files, because a Byzantine coordinator could fill the others' disks.
+            case AskPiece() | BlobPiece():
                 self._files.soon(lambda: self._copies.take(link.name, message))
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
@@ -304,10 +313,12 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
         replica = self.runner.replica
         ahead_ns = replica.execution.time_ns - time.time_ns()
         if ahead_ns > replica.config.clock_ns_max and not self._was_behind:
-            how = "if this clock is right, log time runs at half speed until the clock catches up; jobs continue"
+            advice = "if this clock is right, log time runs at half speed until the clock catches up; jobs continue"
             if ahead_ns > AWAY_NS:
-                how = "if this clock is right, workers and drivers are refused: give all coordinators an empty --state"
-            self._options.note(f"the log's time is {ahead_ns / 1000000000.0:,.0f} s ahead of the clock here: {how}")
+                advice = (
+                    "if this clock is right, workers and drivers are refused: give all coordinators an empty --state"
+                )
+            self._options.note(f"the log's time is {ahead_ns / 1000000000.0:,.0f} s ahead of the clock here: {advice}")
             self._was_behind = True
         elif ahead_ns <= 0:
             self._was_behind = False
@@ -333,11 +344,11 @@ def start_coordinator(
     """Starts a coordinator. It listens at its address in the list of coordinators, if the options name none.
 
     Args:
-        peers: all coordinators, if the user has named them, too.
-        number: the same for the number of this one, from 1.
+        peers: the addresses of all coordinators, if the user gave them. They must match the token file.
+        number: this coordinator's one-based number, if the user gave it. It must match too.
 
     Raises:
-        UsageError: the token file is not that of a coordinator.
+        UsageError: the token file is not a coordinator's, or does not match the arguments.
         MrcoreError: see :class:`PbftCoordinator`.
     """
     tokens = options.tokens
@@ -347,12 +358,12 @@ def start_coordinator(
     members = decode_membership(group, tokens.where) if group else None
     key = SigningKey(seed) if seed else None
     if members is None or key is None or not state or key.public not in members.coordinators:
-        how = "create the files with 'mrcore coordinator keys', and give each coordinator its own"
-        raise UsageError(f"no coordinator keys: {tokens.where}: {how}")
-    place = members.coordinators.index(key.public)
-    if (peers and tuple(map(str, peers)) != members.addresses) or number not in (None, place + 1):
-        known = ",".join(members.addresses)
-        raise UsageError(f"{tokens.where} is for --id {place + 1} of --peers {known}: remove these options")
-    own = members.addresses[place]
-    options = options._replace(addresses=options.addresses or parse_addresses(own, 0))
+        remedy = "create the files with 'mrcore coordinator keys', and give each coordinator its own"
+        raise UsageError(f"no coordinator keys: {tokens.where}: {remedy}")
+    index = members.coordinators.index(key.public)
+    if (peers and tuple(map(str, peers)) != members.addresses) or number not in (None, index + 1):
+        listed_peers = ",".join(members.addresses)
+        raise UsageError(f"{tokens.where} is for --id {index + 1} of --peers {listed_peers}: remove these options")
+    own_address = members.addresses[index]
+    options = options._replace(addresses=options.addresses or parse_addresses(own_address, 0))
     return PbftCoordinator(options, members, key, state, config)

@@ -1,7 +1,7 @@
-"""What a coordinator has voted for, on its disk: names and values, in a journal.
+"""Stores a PBFT replica's votes durably, as a key-value map in a journal.
 
-Each record is a :class:`Changed`, and a snapshot has all names with their values. ``docs/reference/formats/journal.md``
-has the file around them.
+Each record is a :class:`Changed`, and a snapshot holds the whole map. ``docs/reference/formats/journal.md`` describes
+the file format.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ if TYPE_CHECKING:
     from mrcore.storage.journals.disk import Disk
 
 COMPACT_BYTES = 32 << 20
-"""A journal larger than this, and than twice what it has come to, is written anew."""
+"""The journal is compacted once it exceeds both this size and three times its size after the last compaction."""
 
 
 class Changed(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="pbft1"):
-    """Names with new values, and names that go."""
+    """A journal record: the keys to set, with their values, and the keys to delete."""
 
     keep: tuple[tuple[str, bytes], ...]
     drop: tuple[str, ...]
 
 
 class Kept(msgspec.Struct, frozen=True, array_like=True, tag="pbft1"):
-    """All names with their values."""
+    """A snapshot of the whole key-value map."""
 
     values: dict[str, bytes]
 
@@ -47,31 +47,31 @@ _SNAPSHOT = msgspec.msgpack.Decoder(Kept)
 
 
 class PbftDisk:
-    """See the module.
+    """The durable key-value map in which a PBFT replica records its votes.
 
     Args:
-        disk: a directory, which belongs to this object from now on.
+        disk: the journal's directory. This object takes ownership of it.
         salt: any number below 2**64 that no journal on this disk had before.
 
     Attributes:
-        kept: names and values.
+        kept: the current contents of the map.
 
     Raises:
         MrcoreError: the journal cannot be opened, or another version of mrcore has written it.
     """
 
     def __init__(self, disk: Disk, salt: int) -> None:
-        self._journal, found = open_journal(disk, salt)
-        self._size = 0  # of all values
+        self._journal, recovery = open_journal(disk, salt)
+        self._size = 0  # the journal's size after the last compaction
         try:
-            self.kept = {} if found.snapshot is None else _SNAPSHOT.decode(found.snapshot).values
-            for record in found.records:
-                changed = _RECORD.decode(record)
-                self._apply(changed.keep, changed.drop)
+            self.kept = {} if recovery.snapshot is None else _SNAPSHOT.decode(recovery.snapshot).values
+            for record in recovery.records:
+                change = _RECORD.decode(record)
+                self._apply(change.keep, change.drop)
         except msgspec.DecodeError as error:
             self._journal.close()
-            what = f"unknown log record: {shown(self._journal.path)}: {error}"
-            raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
+            problem = f"unknown log record: {shown(self._journal.path)}: {error}"
+            raise CorruptionError(f"{problem}: open it with the mrcore that wrote it, or a newer one") from error
 
     def _apply(self, keep: Sequence[tuple[str, bytes]], drop: Sequence[str]) -> None:
         self.kept.update(keep)
@@ -79,10 +79,10 @@ class PbftDisk:
             self.kept.pop(name, None)
 
     def write(self, writes: Sequence[Write]) -> None:
-        """Returns when all this is durable. Any thread may call this, one at a time.
+        """Applies the writes and blocks until they are durable. Any thread may call this, but not concurrently.
 
         Raises:
-            MrcoreError: the disk has failed. The replica must not go on.
+            MrcoreError: the disk has failed, and the replica must stop.
         """
         for write in writes:
             self._apply(write.keep, write.drop)
@@ -97,36 +97,36 @@ class PbftDisk:
 
 
 def open_disk(state: bytes, fingerprint: str, number: int) -> PbftDisk:
-    """Returns the votes in a state directory, and notes there whose they are.
+    """Opens the vote log in a state directory, and on first use records which coordinator owns it.
 
     Args:
-        fingerprint: of the cluster. It stays when keys are replaced.
-        number: of the coordinator, from 0.
+        fingerprint: the cluster's fingerprint, which does not change when keys are replaced.
+        number: the coordinator's zero-based number.
 
     Raises:
-        UsageError: they are those of another coordinator, or they are gone.
+        UsageError: the directory belongs to another coordinator, or its log is missing.
         MrcoreError: see :class:`PbftDisk`.
     """
     path = os.path.join(state, b"seat")
-    place = os.path.join(state, PBFT)
-    mine = f"coordinator {number + 1} of the cluster {fingerprint}".encode()
-    found = read_sealed(path)
-    # Who has forgotten its votes counts as one that lies, so a person has to decide that.
-    anew = "start it with an empty --state, but only while all other coordinators are healthy"
-    if found not in (None, mine):
-        how = "start it with that coordinator's token file, or name another directory with --state"
-        raise UsageError(f"the state directory belongs to {shown(found or b'')}: {shown(state)}: {how}")
-    if found is not None and not os.path.exists(os.path.join(place, NAME.encode())):
-        raise UsageError(f"the log is missing: {shown(place)}: {anew}")
+    log_directory = os.path.join(state, PBFT)
+    identity = f"coordinator {number + 1} of the cluster {fingerprint}".encode()
+    stored_identity = read_sealed(path)
+    # A replica that has lost its votes counts as Byzantine, so only an operator may decide to reset it.
+    reset_advice = "start it with an empty --state, but only while all other coordinators are healthy"
+    if stored_identity not in (None, identity):
+        remedy = "start it with that coordinator's token file, or name another directory with --state"
+        raise UsageError(f"the state directory belongs to {shown(stored_identity or b'')}: {shown(state)}: {remedy}")
+    if stored_identity is not None and not os.path.exists(os.path.join(log_directory, NAME.encode())):
+        raise UsageError(f"the log is missing: {shown(log_directory)}: {reset_advice}")
     try:
         disk = PbftDisk(RealDisk(own_folder(state, PBFT)), int.from_bytes(os.urandom(8)))
     except CorruptionError as error:
         if not str(error).startswith(CORRUPT):
             raise
-        raise CorruptionError(f"{error}: {anew}") from error
+        raise CorruptionError(f"{error}: {reset_advice}") from error
     try:
-        if found is None:
-            write_sealed(path, mine)
+        if stored_identity is None:
+            write_sealed(path, identity)
     except BaseException:
         disk.close()
         raise
