@@ -1,7 +1,7 @@
-"""Drives a replica and its machine on an event loop: it gives them the time, writes what is to be kept, and sends.
+"""Runs a PBFT replica and its state machine on an event loop, providing the clock, disk writes and sends.
 
-Time passes for the machine only with requests. So coordinators make some when there were none for a while: the one that
-leads first, and the others later, in case it does not.
+The state machine's time advances only with requests, so coordinators submit tick requests when the log is idle. The
+primary does so first, and the backups later in case it does not.
 """
 
 from __future__ import annotations
@@ -30,32 +30,32 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import EventLoop
 
 TURN_NS = 300_000_000
-"""Each further coordinator waits so much longer before it says that time has passed."""
+"""Each coordinator after the primary waits this much longer than the previous one before it submits a tick."""
 
 
 class RunnerOwner(Protocol):
-    """Hears what a replica does."""
+    """The callbacks through which a PBFT replica acts."""
 
     def send(self, to: int | str, message: Message) -> None:
         """Sends a message to a coordinator or a client, or drops it."""
         ...
 
     def change_view(self, action: ReportView) -> None:
-        """Hears who leads."""
+        """Called when the view, and with it the primary, changes."""
         ...
 
     def fail(self, error: Exception) -> None:
-        """Hears that the disk has failed. The replica does nothing more."""
+        """Called when a disk write has failed. The replica stops."""
         ...
 
 
 class Identity(NamedTuple):
-    """Who a replica is.
+    """A replica's number and signature functions.
 
     Attributes:
-        number: from 0.
-        sign: signs for it.
-        verify: says whether a replica or a client has signed bytes.
+        number: the replica's zero-based number.
+        sign: signs bytes with the replica's key.
+        verify: checks a signature of a replica or a client.
     """
 
     number: int
@@ -64,18 +64,18 @@ class Identity(NamedTuple):
 
 
 class PbftRunner:
-    """See the module. All calls are made on the thread of the loop, but the constructor's.
+    """Executes the actions of a PBFT replica. After construction, it is used only on the event loop thread.
 
     Args:
-        loop: has the thread.
-        me: see there.
-        config: of the group.
-        disk: what the replica has promised; it belongs to this object from now on.
-        machine: runs requests.
-        owner: see there.
+        loop: the event loop.
+        me: the replica's number and signature functions.
+        config: the group's settings.
+        disk: the replica's durable votes. This object takes ownership of it.
+        machine: executes the ordered requests.
+        owner: sends messages, and is notified of view changes and failures.
 
     Attributes:
-        replica: for those who want to look at it.
+        replica: the protocol state, exposed for inspection.
     """
 
     def __init__(
@@ -97,11 +97,12 @@ class PbftRunner:
         self.replica = PbftReplica(
             me.number, config, me.sign, me.verify, dict(disk.kept), now_ns, offset_ns, machine.admits
         )
-        # the number of the last request of its own
         self._name = name_of_coordinator(me.number)
+        # The number of this coordinator's own latest request.
         self._asked = 0
         self._ran_ns = now_ns
-        self._gone: dict[str, tuple[int, bool]] = {}  # clients, their connections, and whether these broke
+        # Lost clients to report: the connection number, and whether it broke.
+        self._gone: dict[str, tuple[int, bool]] = {}
         self._todo: collections.deque[Action] = collections.deque()
         self._is_at_work = False
         self._has_failed = False
@@ -110,31 +111,31 @@ class PbftRunner:
         self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
         loop.soon(lambda: loop.add(self))
 
-    # ---- what the owner wants -------------------------------------------------------------------------
+    # ---- calls from the owner -------------------------------------------------------------------------
 
     def receive(self, message: Message) -> None:
-        """Takes a message of another replica."""
+        """Handles a message from another replica."""
         self._do(self.replica.receive(message, time.monotonic_ns()))
 
     def request(self, request: Request) -> None:
-        """Takes the request of a client."""
+        """Submits a client's request for ordering."""
         self._do(self.replica.request(request, time.monotonic_ns()))
 
     def notice(self, client: str, connection: int, *, is_broken: bool) -> None:
-        """Says to all coordinators that this one does not hear a client any more."""
-        self._gone[client] = connection, is_broken  # it may be said again and again, while nobody agrees on anything
+        """Queues a report to all coordinators that this one has lost its connection to a client."""
+        self._gone[client] = connection, is_broken  # keyed by client, since reports repeat while consensus is stalled
 
     def close(self) -> None:
-        """Ends the replica. What it wanted written is written."""
+        """Stops the replica after finishing its pending writes."""
         self._loop.remove(self)
         self._writes.stop(wait=True)
         if not self._has_failed:
             self._disk.close()
 
-    # ---- what the replica wants -------------------------------------------------------------------------
+    # ---- the replica's actions -------------------------------------------------------------------------
 
     def _do(self, actions: Sequence[Action]) -> None:
-        """Does what is wanted, in its order: some of it leads to more."""
+        """Executes actions in order, including any that they produce. A reentrant call only queues its actions."""
         self._todo += actions
         if self._is_at_work:
             return
@@ -146,6 +147,7 @@ class PbftRunner:
             self._is_at_work = False
 
     def _carry_out(self, action: Action) -> Sequence[Action]:
+        """Executes one action, and returns the replica's follow-up actions."""
         match action:
             case Write():
                 self._writes.write(action)
@@ -177,10 +179,10 @@ class PbftRunner:
     # ---- on the loop: see mrcore.net.event_loop.LoopClient -----------------------------------
 
     def _due_ns(self) -> int:
-        """When to say something of its own: that time has passed, or that clients are gone."""
+        """Returns when to submit the next tick or report of lost clients, or 0 if none is needed."""
         requests = self.replica.execution.requests
         if requests.last(self._name) < self._asked:
-            return 0  # the last one has not run yet; the replica sees to it
+            return 0  # the previous request is still pending, and the replica handles its retries
         if self._gone:
             return 1
         if not (pause_ns := self._machine.pause_ns):
@@ -191,28 +193,28 @@ class PbftRunner:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until there is something to do."""
+        """The number of seconds until :meth:`work` must run again, or None after a failure."""
         if self._has_failed:
             return None
-        due = [one for one in (self.replica.due_ns, self._due_ns()) if one]
+        due = [due_ns for due_ns in (self.replica.due_ns, self._due_ns()) if due_ns]
         return max(0.0, (min(due) - time.monotonic_ns()) / 1e9)
 
     def work(self, now_ns: int) -> None:
-        """Lets time pass."""
+        """Fires the replica's timers, and submits a tick with any lost clients when one is due."""
         if self._has_failed:
             return
         if now_ns >= self.replica.due_ns:
             self.replica.offset_ns = time.time_ns() - now_ns
             self._do(self.replica.pass_time(now_ns))
         if 0 < self._due_ns() <= now_ns:
-            gone = [(client, *how) for client, how in self._gone.items()][:NOTICED_MAX]
-            for client, *_ in gone:
+            lost_clients = [(client, *details) for client, details in self._gone.items()][:NOTICED_MAX]
+            for client, *_ in lost_clients:
                 del self._gone[client]
             last = self.replica.execution.requests.last(self._name)  # the clock may have been set back
             self._asked = max(self._asked, last, time.time_ns() - 1) + 1
-            data = encode_ordered(Noticed(tuple(gone)))
+            data = encode_ordered(Noticed(tuple(lost_clients)))
             self.request(make_request(self._name, self._asked, data, self._me.sign))
 
     def leave(self, error: BaseException | None) -> None:
-        """Ends the thread that writes."""
+        """Stops the writer thread when the event loop ends."""
         self._writes.stop(wait=False)

@@ -1,4 +1,4 @@
-"""A client's end of an ordered connection. A loop watches it like a socket."""
+"""A client's end of an ordered (PBFT) connection. An eventfd lets an event loop watch it like a socket."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ if TYPE_CHECKING:
 
 
 class QuorumConnection:
-    """See the module, and :class:`mrcore.net.greeting.PeerConnection`.
+    """A :class:`mrcore.net.greeting.PeerConnection` whose bytes travel as PBFT requests and agreed replies.
 
     Args:
-        watch: of the loop.
-        stir: is called when there is something to send, or the client has ended the connection.
+        watch: the event loop's function for watching a file descriptor.
+        stir: called when there is data to send, or when the client closes the connection.
 
     Attributes:
-        is_closing: whether the client says nothing more.
+        is_closing: whether the client has closed its end.
     """
 
     binding = None
@@ -42,10 +42,10 @@ class QuorumConnection:
         return len(self._unsent)
 
     def send(self, data: bytes) -> None:
-        """Says something.
+        """Queues bytes to be ordered.
 
         Raises:
-            BrokenPipeError: the connection is over.
+            BrokenPipeError: the connection is closed.
         """
         if self.end is not None or self.is_closing:
             raise BrokenPipeError
@@ -53,7 +53,7 @@ class QuorumConnection:
         self._stir()
 
     def receive(self, size_max: int = RECEIVE_BYTES) -> bytes | None:
-        """Returns what has come; no bytes at the end, None if there is nothing now."""
+        """Returns the received bytes, empty bytes at EOF, or None if nothing is available yet."""
         data = bytes(self._arrived[:size_max])
         del self._arrived[:size_max]
         if data or self.end is not None:
@@ -63,23 +63,23 @@ class QuorumConnection:
         return None
 
     def go_on(self) -> None:
-        """Does nothing: what is said waits here."""
+        """Does nothing, because queued bytes stay here until the link takes them."""
 
     def close(self) -> None:
-        """Ends the connection behind what was said."""
+        """Closes the connection once the queued bytes have been sent."""
         self.is_closing = True
         self._let_go()
         self._stir()
 
     def abort(self) -> None:
-        """Leaves the connection. The next one ends it."""
+        """Discards the queued bytes and abandons the connection. The cluster closes it when the next one opens."""
         self._unsent.clear()
         self.end = self.end or End.OURS
         self._let_go()
         self._stir()
 
     def move(self, watch: Callable[..., None]) -> None:
-        """Has another loop watch it."""
+        """Moves the connection to another event loop."""
         self._watch(self.fd, 0)
         self._watch = watch
 
@@ -92,14 +92,14 @@ class QuorumConnection:
     # ---- for the link ------------------------------------------------------------------------------
 
     def arrive(self, data: bytes, end: End | None = None) -> None:
-        """Takes what the cluster has said; with an end, it says nothing more."""
+        """Appends agreed output for the client to read, and wakes the loop. ``end`` marks the end of the stream."""
         self._arrived += data
         self.end = self.end or end
         if self.fd >= 0:
             os.eventfd_write(self.fd, 1)
 
     def take(self, size_max: int) -> bytes:
-        """Returns the next bytes to be ordered, and forgets them."""
+        """Removes and returns the next bytes to be ordered."""
         data = bytes(self._unsent[:size_max])
         del self._unsent[:size_max]
         return data

@@ -1,4 +1,4 @@
-"""What a client gets from coordinators, and gives them, that needs no order: files, and signatures for what is done."""
+"""A PBFT client's exchanges that bypass consensus: file transfers, and signatures for finished steps."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 OFFER_S = 5.0
 PIECE_S = 3.0
 TURN_S = 0.2
-# a coordinator that is behind signs a little later
+# The timeout and retry interval for signatures. A lagging coordinator can sign only a little later.
 PROOF_S = 5.0
 PROOF_AGAIN_S = 0.2
 ASKS_MAX = 64
-"""Pieces of files that one coordinator may want at a time. An honest one asks for a few."""
+"""The limit on one coordinator's outstanding piece requests. An honest coordinator requests a few at a time."""
 NEVER = float("inf")
 
 
@@ -31,7 +31,7 @@ class ReplicaConnections(Protocol):
     """Connections to all coordinators, by their numbers from 0."""
 
     def say_to(self, number: int, message: FromClient) -> bool:
-        """Sends one of them a message; returns whether it is on its way."""
+        """Sends a message to one coordinator, and returns whether it could be sent."""
         ...
 
     def say_to_all(self, message: FromClient) -> None: ...
@@ -44,17 +44,17 @@ class _Offer(NamedTuple):
 
 
 class QuorumFiles:
-    """Files of jobs. Their names are their hashes, so it does not matter who gives them.
+    """Uploads and downloads job files. They are named by their hashes, so their source need not be trusted.
 
     Args:
-        connections: see there.
-        size: how many coordinators there are.
-        quorum: how many have to have the files of a step: with 2f + 1, f + 1 honest ones do.
-        beside: takes questions for pieces, and pieces. None: ask again for those that have not come.
+        connections: the connections to the coordinators.
+        size: the number of coordinators.
+        quorum: how many must have a step's files. With 2f + 1, at least f + 1 honest coordinators do.
+        beside: receives piece requests and pieces. It is called with None when outstanding requests must be repeated.
 
     Attributes:
-        due: when to call :meth:`work`, by the clock that does not jump.
-        late: hears of a step whose files too few coordinators have, and why it waits.
+        due: the monotonic time at which to call :meth:`work`.
+        late: called with a step and a reason while too few coordinators have the step's files.
     """
 
     def __init__(
@@ -69,22 +69,22 @@ class QuorumFiles:
         self._quorum = quorum
         self._beside = beside
         self._offers: dict[str, _Offer] = {}
-        self.late: Callable[[str, str], None] = lambda step, why: None
+        self.late: Callable[[str, str], None] = lambda step, reason: None
         self._offer_again = NEVER
         self._piece_by = NEVER
         self._source = 0
-        self._asked: dict[tuple[str, int], None] = {}  # pieces of files that the source has not given yet
-        self._askers: dict[tuple[str, int], dict[int, None]] = {}  # by piece of a file, who wants it
+        self._asked: dict[tuple[str, int], None] = {}  # pieces requested from the current source
+        self._askers: dict[tuple[str, int], dict[int, None]] = {}  # the coordinators that have requested each piece
 
     @property
     def due(self) -> float:
         return min(self._offer_again, self._piece_by)
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when enough coordinators have the files of a step."""
+        """Offers a step's files to all coordinators, and calls back once a quorum has them."""
         if not blobs:
             return told()
-        message = OfferBlobs(step, tuple([OfferedBlob(one.name, one.size) for one in blobs]))
+        message = OfferBlobs(step, tuple([OfferedBlob(blob.name, blob.size) for blob in blobs]))
         self._offers[step] = _Offer(message, {}, told)
         self._offer_again = time.monotonic() + OFFER_S
         return self._connections.say_to_all(message)
@@ -96,38 +96,40 @@ class QuorumFiles:
         self._piece_by = time.monotonic() + (PIECE_S if is_sent else TURN_S)
 
     def turn(self) -> None:
-        """Has another coordinator asked from now on."""
+        """Directs further piece requests to the next coordinator."""
         self._source = (self._source + 1) % self._size
         self._asked.clear()
 
     def answer(self, piece: BlobPiece) -> None:
-        """Gives a piece of a file to those who want it."""
+        """Sends a file piece to the coordinators that requested it."""
         for number in self._askers.pop((piece.blob, piece.offset), ()):
             self._connections.say_to(number, piece)
 
     def met(self, number: int) -> None:
-        """Says again what a coordinator may have missed."""
+        """Resends the pending offers to a coordinator that has just connected."""
         for offer in self._offers.values():
             self._connections.say_to(number, offer.message)
 
     def hear(self, number: int, message: HaveBlobs | AskPiece | BlobPiece) -> None:
-        """Takes what a coordinator says."""
+        """Handles a coordinator's acknowledgement, piece request or piece."""
         match message:
             case HaveBlobs(step=step) if step in self._offers:
                 offer = self._offers[step]
                 offer.have[number] = None
                 if len(offer.have) >= self._quorum:
                     self._offers.pop(step).told()
-            case AskPiece() if sum(number in who for who in self._askers.values()) < ASKS_MAX:
+            case AskPiece() if sum(number in requesters for requesters in self._askers.values()) < ASKS_MAX:
                 self._askers.setdefault((message.blob, message.offset), {})[number] = None
                 self._beside(message)
             case BlobPiece(blob=blob, offset=offset) if number == self._source and (blob, offset) in self._asked:
-                del self._asked[blob, offset]  # with anything else, a liar could keep this process waiting for ever
+                # Only requested pieces extend the deadline. Otherwise a Byzantine source could stall this process
+                # forever.
+                del self._asked[blob, offset]
                 self._piece_by = time.monotonic() + PIECE_S if self._asked else NEVER
                 self._beside(message)
 
     def work(self, now: float) -> None:
-        """Does what is due."""
+        """Switches to another source if a piece is overdue, and periodically repeats the pending offers."""
         if now >= self._piece_by:
             self._piece_by = NEVER
             self.turn()
@@ -136,11 +138,13 @@ class QuorumFiles:
             self._offer_again = now + OFFER_S if self._offers else NEVER
             for step, offer in self._offers.items():
                 self._connections.say_to_all(offer.message)
-                have = f"{len(offer.have)} of {self._size} coordinators have the files of the job"
-                self.late(step, f"{have}, but {self._quorum} are required: check their logs if this persists")
+                progress = f"{len(offer.have)} of {self._size} coordinators have the files of the job"
+                self.late(step, f"{progress}, but {self._quorum} are required: check their logs if this persists")
 
 
 class _Wanted(NamedTuple):
+    """A request for signatures: the statement to sign, the signatures so far, the callback and the deadline."""
+
     said: bytes
     signatures: dict[int, bytes]
     told: Callable[[dict[int, bytes]], None]
@@ -148,15 +152,15 @@ class _Wanted(NamedTuple):
 
 
 class QuorumProofs:
-    """Signatures for steps that are done.
+    """Collects the coordinators' signatures for finished steps.
 
     Args:
-        connections: see there.
-        quorum: how many signatures are needed.
-        verify: says whether a coordinator has signed bytes.
+        connections: the connections to the coordinators.
+        quorum: the number of signatures needed.
+        verify: checks a coordinator's signature.
 
     Attributes:
-        due: as of :class:`QuorumFiles`.
+        due: the monotonic time at which to call :meth:`work`.
     """
 
     def __init__(
@@ -169,30 +173,29 @@ class QuorumProofs:
         self.due = NEVER
 
     def ask(self, step: str, said: bytes, told: Callable[[dict[int, bytes]], None]) -> None:
-        """Calls ``told`` with enough signatures for a step; with none if they do not come.
+        """Requests signatures for a step. ``said`` is the statement to sign, as the client computed it.
 
-        Args:
-            said: what is to be signed, as the client knows it.
+        The callback receives a quorum of valid signatures, or none on timeout.
         """
         self._wanted[step] = _Wanted(said, {}, told, time.monotonic() + PROOF_S)
         self._connections.say_to_all(AskProof(step))
         self.due = time.monotonic() + PROOF_AGAIN_S
 
     def hear(self, number: int, message: StepProof) -> None:
-        """Takes a signature."""
-        wanted = self._wanted.get(message.step)
-        if wanted is not None and self._verify(number, wanted.said, message.signature):
-            wanted.signatures[number] = message.signature
-            if len(wanted.signatures) >= self._quorum:
-                self._wanted.pop(message.step).told(wanted.signatures)
+        """Verifies a coordinator's signature, and completes the request once there is a quorum."""
+        pending = self._wanted.get(message.step)
+        if pending is not None and self._verify(number, pending.said, message.signature):
+            pending.signatures[number] = message.signature
+            if len(pending.signatures) >= self._quorum:
+                self._wanted.pop(message.step).told(pending.signatures)
 
     def work(self, now: float) -> None:
-        """Asks again."""
+        """Repeats the pending requests, and fails those that have timed out."""
         if now < self.due:
             return
         self.due = now + PROOF_AGAIN_S if self._wanted else NEVER
-        for step, wanted in list(self._wanted.items()):
-            if now >= wanted.until:
+        for step, pending in list(self._wanted.items()):
+            if now >= pending.until:
                 self._wanted.pop(step).told({})
             else:
                 self._connections.say_to_all(AskProof(step))

@@ -1,8 +1,8 @@
-"""A client's way to a cluster whose coordinators check each other: it speaks with all, and believes f + 1.
+"""A client's link to a PBFT group: it connects to all coordinators, and accepts output that f + 1 agree on.
 
-It makes *ordered* connections for those who know the coordinator as one process: see
-:class:`mrcore.net.redialler.Dialling`. What they say goes into signed requests, one after the other.
-The coordinator that leads gets each, and after a while all get it, because that one may be dead or lie.
+It provides *ordered* connections to code that expects a single coordinator (see
+:class:`mrcore.net.redialler.Dialling`). Their bytes are sent as signed requests, one at a time. A request goes to the
+primary first, and after a delay to all coordinators, because the primary may be dead or Byzantine.
 """
 
 from __future__ import annotations
@@ -64,19 +64,19 @@ if TYPE_CHECKING:
 
 PRIMARY_S = 0.3
 AGAIN_S = 1.0
-"""How long the coordinator that leads may take until all get a request, and then until they get it again."""
+"""How long the primary has before a request is broadcast, and the interval between further broadcasts."""
 PAUSE_S = 0.2
 MEET_S = 2.0
 CLOSE_S = 3.0
 AHEAD_MAX = 10_000
-"""Pieces that one coordinator may say before the others do."""
-# pieces, and a time, after which coordinators are told that they can forget them
+"""The number of pieces by which one coordinator's output may be ahead of the agreed output."""
+# Output is acknowledged after this many pieces or seconds, so that the coordinators can drop it.
 ACKNOWLEDGE = 64
 LISTEN_S = 5.0
 
 
 class Party(NamedTuple):
-    """Who a client is, and with whom it speaks.
+    """A PBFT client's credentials, and the group that it connects to.
 
     Attributes:
         authority: the join or submit key.
@@ -90,16 +90,16 @@ class Party(NamedTuple):
 
 
 class QuorumLink:
-    """See the module. All calls are made on the thread of the loop.
+    """Makes a PBFT group look like a single coordinator. Used only on the event loop thread.
 
     Args:
-        loop: has the thread.
-        party: see there.
-        connected, failed: as of :class:`mrcore.net.redialler.Redialler`.
-        beside: see :class:`mrcore.distributed.pbft.quorum_files.QuorumFiles`.
+        loop: the event loop.
+        party: the client's credentials and the group's membership.
+        connected, failed: callbacks as for :class:`mrcore.net.redialler.Redialler`.
+        beside: receives file transfer messages; see :class:`mrcore.distributed.pbft.quorum_files.QuorumFiles`.
 
     Attributes:
-        files, proofs, status_query: what needs no order.
+        files, proofs, status_query: the exchanges that bypass consensus.
     """
 
     def __init__(
@@ -126,43 +126,43 @@ class QuorumLink:
         self._number = 0
         self._have = 0
         self._is_introduced = False
-        # By piece, a hash of what was said, and by whom. Its bytes come again with the word that makes it sure: a
-        # liar may say more than there is room for.
+        # By piece number and content hash, the coordinators that sent it. Only hashes are stored, because a Byzantine
+        # coordinator could exhaust memory. The bytes are taken from the message that completes the agreement.
         self._heard: dict[int, dict[tuple[bytes, bool], dict[int, None]]] = {}
         self._sure: dict[int, Said] = {}
         self._say_again = NEVER
         self._close_by = NEVER
         self._next_listen = NEVER
         self._is_closing = False
-        self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that do not take the token
+        self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that rejected the token
         self.files = QuorumFiles(self, self._config.size, self._config.quorum, beside)
         self.proofs = QuorumProofs(self, self._config.quorum, self._verify)
         self.status_query = StatusQuery(self, members.addresses)
-        me = party.role, party.identity
-        places = [parse_addresses(one, 0)[0] for one in members.addresses]
-        self._replicas = [ReplicaConnection(loop, place, me, party.tokens, self) for place in places]
-        self._met: dict[int, PeerConnection] = {}  # connections on which coordinators have proved who they are
+        identity = party.role, party.identity
+        addresses = [parse_addresses(address, 0)[0] for address in members.addresses]
+        self._replicas = [ReplicaConnection(loop, address, identity, party.tokens, self) for address in addresses]
+        self._met: dict[int, PeerConnection] = {}  # connections on which coordinators have proved their identity
         loop.soon(lambda: loop.add(self))
 
-    def _verify(self, who: int | str, data: bytes, signature: bytes) -> bool:
+    def _verify(self, signer: int | str, data: bytes, signature: bytes) -> bool:
         keys = self._party.members.coordinators
-        return isinstance(who, int) and who < len(keys) and self._verifier.holds(keys[who], data, signature)
+        return isinstance(signer, int) and signer < len(keys) and self._verifier.holds(keys[signer], data, signature)
 
     # ---- for the client: see mrcore.net.redialler.Dialling -----------------------------------
 
     def again(self, least_s: float = 0.0) -> None:
-        """Hears that the last connection has ended, or that there was none."""
+        """Schedules a new ordered connection, after the last one has ended or failed to open."""
         self._wanted_since = time.monotonic()
         self._next = self._wanted_since + max(least_s, PAUSE_S)
 
     def turn_to(self, where: str) -> None:
-        """Does nothing: this link speaks with all coordinators."""
+        """Ignores a redirect, because this link is connected to all coordinators."""
 
     def tick(self, now_ns: int) -> None:
-        """Does nothing: this object is on the loop itself."""
+        """Does nothing, because the event loop calls this object's :meth:`work` directly."""
 
     def close(self) -> None:
-        """Makes no more connections, and goes when the last one has ended."""
+        """Stops opening connections, and shuts down once the current one has ended or a timeout expires."""
         self._is_closing = True
         self._close_by = time.monotonic() + CLOSE_S
         self._go_on()
@@ -170,15 +170,15 @@ class QuorumLink:
     # ---- connections to coordinators: see mrcore.net.reconnecting.ReplicaHandler -----------------------
 
     def on_connected(self, link: ReplicaConnection) -> None:
-        """Forgets a refusal. The coordinator has to say first who it is."""
+        """Clears any earlier rejection. The connection is not used until the coordinator has identified itself."""
         self._refusals.pop(link, None)
 
     def on_auth_failed(self, link: ReplicaConnection, error: AuthenticationError) -> None:
-        """Notes a refusal."""
+        """Records that a coordinator rejected the token."""
         self._refusals[link] = error
 
     def on_message(self, link: ReplicaConnection, payload: memoryview) -> None:
-        """Takes what a coordinator says."""
+        """Dispatches a message from one coordinator. The first message must prove its identity."""
         number = self._replicas.index(link)
         message = TO_CLIENT.decode(payload)
         if not self._knows(number):
@@ -198,27 +198,27 @@ class QuorumLink:
                 self.files.hear(number, message)
 
     def _knows(self, number: int) -> bool:
-        """Whether a coordinator is there, and has proved that it is this one."""
+        """Returns whether a coordinator is connected and has proved its identity."""
         connection = self._replicas[number].connection
         return connection is not None and self._met.get(number) is connection
 
     def _meet(self, number: int, message: object) -> None:
-        """Takes the first message on a connection, and listens.
+        """Verifies the identity proof that opens a coordinator's connection, and subscribes to its output.
 
         Raises:
-            ProtocolError: another one is there, which has the tokens, too.
+            ProtocolError: the peer has the tokens, but is not the expected coordinator.
         """
         connection = self._replicas[number].connection
         binding = None if connection is None else connection.binding
-        is_it = isinstance(message, Identify) and self._verify(number, speaking(binding or b""), message.proof)
-        if connection is None or not is_it:
+        is_authentic = isinstance(message, Identify) and self._verify(number, speaking(binding or b""), message.proof)
+        if connection is None or not is_authentic:
             raise ProtocolError("a different peer answers at this coordinator's address")
         self._met[number] = connection
         self._listen(number)
         self.files.met(number)
 
     def say_to(self, number: int, message: FromClient) -> bool:
-        """See :class:`mrcore.distributed.pbft.quorum_files.ReplicaConnections`."""
+        """Sends a message to one coordinator if it has identified itself, and returns whether it was sent."""
         return self._knows(number) and self._replicas[number].send(msgspec.msgpack.encode(message))
 
     def say_to_all(self, message: FromClient) -> None:
@@ -227,44 +227,47 @@ class QuorumLink:
             self.say_to(number, message)
 
     def _listen(self, number: int) -> None:
+        """Subscribes to a coordinator's output for the current connection, acknowledging the delivered pieces."""
         connection = self._replicas[number].connection
         if connection is not None and connection.binding is not None:
             proof = self._key.sign(listening(connection.binding))
             self.say_to(number, Listen(self._name, self._number, self._have, proof))
 
     def _listen_to_all(self) -> None:
-        """Says which connection counts, and how much of it is here, so that coordinators can forget that."""
+        """Sends all coordinators the current connection number and acknowledges its output, so they can drop it."""
         self._next_listen = time.monotonic() + LISTEN_S
         for number in range(len(self._replicas)):
             self._listen(number)
 
-    # ---- what the cluster says --------------------------------------------------------------------------------
+    # ---- incoming output --------------------------------------------------------------------------------
 
     def _hear(self, coordinator: int, piece: Said) -> None:
+        """Counts a coordinator's vote for a piece of output, and delivers pieces in order once f + 1 agree."""
         if piece.connection != self._number or not self._have < piece.number <= self._have + AHEAD_MAX:
             return
-        said = self._heard.setdefault(piece.number, {})
-        if any(coordinator in one for one in said.values()):
-            return  # each counts once, whatever it says later
-        what = hashlib.sha256(piece.data).digest(), piece.is_over
-        said.setdefault(what, {})[coordinator] = None
-        if self._agreed(said) == what:
+        votes = self._heard.setdefault(piece.number, {})
+        if any(coordinator in voters for voters in votes.values()):
+            return  # only a coordinator's first vote counts
+        content = hashlib.sha256(piece.data).digest(), piece.is_over
+        votes.setdefault(content, {})[coordinator] = None
+        if self._agreed(votes) == content:
             self._sure.setdefault(piece.number, piece)
-        while (found := self._sure.pop(self._have + 1, None)) is not None:
+        while (next_piece := self._sure.pop(self._have + 1, None)) is not None:
             self._have += 1
             del self._heard[self._have]
             if self._connection is not None:
-                self._connection.arrive(found.data, End.ORDERLY if found.is_over else None)
+                self._connection.arrive(next_piece.data, End.ORDERLY if next_piece.is_over else None)
             if self._have % ACKNOWLEDGE == 0:
                 self._listen_to_all()
 
-    def _agreed(self, said: dict[tuple[bytes, bool], dict[int, None]]) -> tuple[bytes, bool] | None:
-        return next((what for what, who in said.items() if len(who) > self._config.faulty), None)
+    def _agreed(self, votes: dict[tuple[bytes, bool], dict[int, None]]) -> tuple[bytes, bool] | None:
+        """Returns the content that more than f coordinators have voted for, or None."""
+        return next((content for content, voters in votes.items() if len(voters) > self._config.faulty), None)
 
-    # ---- what the client says ---------------------------------------------------------------------------------
+    # ---- outgoing requests ---------------------------------------------------------------------------------
 
     def _open(self) -> None:
-        """Begins a connection, if enough coordinators are there; else says so after a while."""
+        """Opens an ordered connection if a quorum is reachable. Otherwise reports an error after a short wait."""
         up = sum(map(self._knows, range(len(self._replicas))))
         now = time.monotonic()
         if up >= self._config.quorum:
@@ -282,15 +285,19 @@ class QuorumLink:
         elif now - self._wanted_since >= MEET_S:
             self._next = NEVER
             size = len(self._replicas)
-            down = ", ".join([one for at, one in enumerate(self._party.members.addresses) if not self._knows(at)])
-            few = MrcoreError(f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}")
-            refusals = list(self._refusals.values())  # a few may be liars, or just stand still
-            self._tell_failed(refusals[0] if len(refusals) >= self._config.quorum else few)
+            down = ", ".join(
+                [address for number, address in enumerate(self._party.members.addresses) if not self._knows(number)]
+            )
+            no_quorum_error = MrcoreError(
+                f"{up} of {size} coordinators answer, but {self._config.quorum} are needed: start {down}"
+            )
+            refusals = list(self._refusals.values())  # a minority may be Byzantine, or merely stalled
+            self._tell_failed(refusals[0] if len(refusals) >= self._config.quorum else no_quorum_error)
 
     def _go_on(self) -> None:
-        """Has the next words ordered, unless others are on their way."""
+        """Submits the connection's next queued bytes as a request, unless a request is already in flight."""
         connection = self._connection
-        if connection is not None and connection.end is not None:  # who does not know it yet will find out
+        if connection is not None and connection.end is not None:  # its user will see the end on the next read
             connection = None
             self._connection = None
         if self._client.request is not None:
@@ -310,36 +317,38 @@ class QuorumLink:
             introduction = Introduction(party.role.value, party.identity, proof)
             self._is_introduced = True
         ending = Ending.ORDERLY if is_last else Ending.NOT
-        words = Words(self._number, data, introduction, ending, party.authority.public)
+        message = Words(self._number, data, introduction, ending, party.authority.public)
         if is_last:
             self._connection = None
-        request = self._client.ask(encode_ordered(words))
+        request = self._client.ask(encode_ordered(message))
         primary = self._client.view % self._config.size
         self._say_again = time.monotonic() + PRIMARY_S
         if not self.say_to(primary, _order(request)):
             self._repeat()
 
     def _repeat(self) -> None:
-        """Tells all coordinators what the one that leads has not had ordered."""
+        """Broadcasts the pending request, because the primary has not ordered it in time."""
         self._say_again = time.monotonic() + AGAIN_S
         if self._client.request is not None:
             self.say_to_all(_order(self._client.request))
 
     def _finish(self, result: bytes) -> None:
-        """Goes on when a request has run."""
+        """Handles a request's agreed result, resetting the connection if it was rejected, and sends the next one."""
         self._say_again = NEVER
         if result in (UNKNOWN, REFUSED) and self._connection is not None:
             self._connection.arrive(b"", End.RESET)
             if result == REFUSED:
-                why = "the coordinators do not know the signer of this token file, or the clock here is wrong by hours"
-                self._tell_failed(AuthenticationError(why))
+                reason = (
+                    "the coordinators do not know the signer of this token file, or the clock here is wrong by hours"
+                )
+                self._tell_failed(AuthenticationError(reason))
         self._go_on()
 
     # ---- on the loop: see mrcore.net.event_loop.LoopClient ---------------------------------------
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until there is something to do."""
+        """The number of seconds until the next timer, or None if there is none."""
         due = [
             self._say_again,
             self._close_by,
@@ -350,11 +359,11 @@ class QuorumLink:
         ]
         if self._connection is None and self._next < NEVER:
             due.append(max(self._next, time.monotonic() + 0.02))
-        least = min(due)
-        return None if least == NEVER else max(0.0, least - time.monotonic())
+        earliest = min(due)
+        return None if earliest == NEVER else max(0.0, earliest - time.monotonic())
 
     def work(self, now_ns: int) -> None:
-        """Does what is due."""
+        """Runs the due timers: closing, retransmissions, acknowledgements and reconnecting."""
         now = time.monotonic()
         if now >= self._close_by:
             self._leave()
@@ -385,20 +394,20 @@ def _order(request: Request) -> Order:
 
 
 def party_at(addresses: Sequence[Address], tokens: TokenSource, role: Role, identity: str) -> Party:
-    """Returns who a client is, by its token file.
+    """Loads a client's credentials and the group's membership from its token file.
 
     Args:
-        addresses: of coordinators, as the user has named them.
+        addresses: the coordinators that the user named, which must be in the file's list.
 
     Raises:
-        InputError: the file is damaged.
-        UsageError: it belongs to other coordinators or to another role, or a package is not installed.
+        InputError: the file is corrupt.
+        UsageError: the file belongs to other coordinators or another role, or a required package is missing.
     """
     members = decode_membership(tokens.secret(GROUP), tokens.where)
-    unknown = [str(one) for one in addresses if str(one) not in members.addresses]
+    unknown = [str(address) for address in addresses if str(address) not in members.addresses]
     if unknown:
-        known = ", ".join(members.addresses)
-        raise UsageError(f"{unknown[0]} is not a coordinator listed in {tokens.where}: name {known}")
+        listed = ", ".join(members.addresses)
+        raise UsageError(f"{unknown[0]} is not a coordinator listed in {tokens.where}: name {listed}")
     seed = tokens.secret(SIGN)
     authority = SigningKey(seed) if seed else None
     if authority is None or authority.public != (members.join if role is Role.WORKER else members.submit):

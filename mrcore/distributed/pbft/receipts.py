@@ -1,7 +1,8 @@
-"""Receipts: what a job has come to, signed by enough coordinators. Anybody can check one, without a network.
+"""Receipts: a quorum of coordinators' signatures for a job's result, which can be verified offline.
 
-``docs/reference/formats/receipt.md`` has the file. A coordinator signs the root of a tree with a leaf for each task of
-the job's last step, which has the size and the digest of its output (:mod:`mrcore.storage.outputs.output_digests`).
+``docs/reference/formats/receipt.md`` describes the format. Each coordinator signs the root of a hash tree. It has one
+leaf per task of the job's last step, with the size and digest of the task's output
+(:mod:`mrcore.storage.outputs.output_digests`).
 """
 
 from __future__ import annotations
@@ -34,25 +35,25 @@ if TYPE_CHECKING:
 
 VERSION = 1
 _DOMAIN = b"mrcore receipt 1\n"
-_BYTES_MAX = 256 << 20  # a receipt has some 150 for each task
-_LINE_VERBS = ("wordcount", "ngrams", "index")  # each of whose records is one line
+_BYTES_MAX = 256 << 20  # a receipt takes about 150 bytes per task
+_LINE_VERBS = ("wordcount", "ngrams", "index")  # commands that write one line per record
 
 
 class Output(msgspec.Struct, frozen=True, gc=False):
-    """The output of a task."""
+    """The size and digest of a task's output."""
 
     bytes: Annotated[int, msgspec.Meta(ge=0)]
-    digest: Annotated[str, msgspec.Meta(max_length=64)]  # in hexadecimal digits; empty: there is no file
+    digest: Annotated[str, msgspec.Meta(max_length=64)]  # in hexadecimal; empty if there is no file
 
 
 class SignedStep(NamedTuple):
     """A step whose outputs enough coordinators have signed.
 
     Attributes:
-        outputs: of its tasks, in their order.
-        checks: XXH3-64 of the same outputs, by which a manifest names them.
+        outputs: the outputs of its tasks, in task order.
+        checks: the XXH3-64 checksums of those outputs, by which a manifest identifies them.
         members: the signed list of coordinators.
-        signatures: by the numbers of coordinators, from 0.
+        signatures: the signatures, by zero-based coordinator number.
     """
 
     name: str
@@ -66,17 +67,17 @@ class _Receipt(msgspec.Struct, frozen=True, kw_only=True, tag="mrcore-receipt", 
     version: int
     step: str
     outputs: tuple[Output, ...]
-    parts: dict[str, int]  # by the name of a file, the task that has made it
+    parts: dict[str, int]  # maps each file name to the task that wrote it
     members: str
     signatures: dict[str, str]
 
 
 class Checked(NamedTuple):
-    """What holds of an output.
+    """The summary of an output that matches its receipt.
 
     Attributes:
-        signed: how many coordinators have signed it.
-        members: all coordinators.
+        signed: the number of coordinators that signed it.
+        members: the cluster's membership list.
     """
 
     parts: int
@@ -86,8 +87,8 @@ class Checked(NamedTuple):
 
 
 def statement(step: str, outputs: Sequence[Output]) -> bytes:
-    """Returns what coordinators sign when a step is done."""
-    leaves = [msgspec.msgpack.encode((number, one.bytes, one.digest)) for number, one in enumerate(outputs)]
+    """Returns the bytes that coordinators sign for a finished step."""
+    leaves = [msgspec.msgpack.encode((number, output.bytes, output.digest)) for number, output in enumerate(outputs)]
     return _DOMAIN + msgspec.msgpack.encode((step, len(outputs), tree_root(leaves)))
 
 
@@ -95,33 +96,33 @@ def write_receipts(folders: Iterable[bytes], steps: Sequence[object]) -> None:
     """Writes the receipt of each output directory whose parts coordinators have signed.
 
     Args:
-        steps: of type :class:`SignedStep`.
+        steps: the job's proofs. Any that are not a :class:`SignedStep` are ignored.
 
     Raises:
-        MrcoreError: one cannot be written.
+        MrcoreError: a receipt cannot be written.
     """
-    for folder in folders:
-        write_receipt(folder, [one for one in steps if isinstance(one, SignedStep)])
+    for directory in folders:
+        write_receipt(directory, [step for step in steps if isinstance(step, SignedStep)])
 
 
 def write_receipt(folder: bytes, steps: Iterable[SignedStep]) -> bool:
-    """Writes the receipt of an output directory, if all its parts are outputs of one signed step; returns whether.
+    """Writes a directory's receipt if all its parts come from one signed step, and returns whether it did.
 
     Raises:
-        MrcoreError: it cannot be written.
+        MrcoreError: the receipt cannot be written.
     """
     parts = read_parts(os.path.join(folder, OUTPUT_MANIFEST)) or ()
     for step in steps:
-        known = _tasks_of(parts, step)
-        if not parts or len(known) < len(parts):
+        task_by_part = _tasks_of(parts, step)
+        if not parts or len(task_by_part) < len(parts):
             continue
         receipt = _Receipt(
             version=VERSION,
             step=step.name,
             outputs=step.outputs,
-            parts=known,
+            parts=task_by_part,
             members=_text(step.members),
-            signatures={str(number + 1): _text(one) for number, one in sorted(step.signatures.items())},
+            signatures={str(number + 1): _text(signature) for number, signature in sorted(step.signatures.items())},
         )
         text = json.dumps(msgspec.to_builtins(receipt), indent=1) + "\n"
         replace_file(os.path.join(folder, OUTPUT_RECEIPT), text.encode())
@@ -130,86 +131,99 @@ def write_receipt(folder: bytes, steps: Iterable[SignedStep]) -> bool:
 
 
 def _tasks_of(parts: Sequence[Part], step: SignedStep) -> dict[str, int]:
-    """Returns which task has made which part, as far as parts are outputs of a step. Both are in the same order."""
-    made = enumerate([(one.bytes, check) for one, check in zip(step.outputs, step.checks, strict=True)])
-    found = {}
+    """Matches parts to a step's tasks by size and checksum, and returns the task number of each part file.
+
+    Parts and tasks are in the same order. Matching stops at the first part that is not an output of the step.
+    """
+    remaining_outputs = enumerate(
+        [(output.bytes, check) for output, check in zip(step.outputs, step.checks, strict=True)]
+    )
+    task_by_part = {}
     for part in parts:
-        number = next((number for number, what in made if what == (part.bytes, int(part.xxh3, 16))), None)
-        if number is None or "/" in part.file:  # nobody has signed the names of folders
+        number = next(
+            (number for number, identity in remaining_outputs if identity == (part.bytes, int(part.xxh3, 16))), None
+        )
+        if number is None or "/" in part.file:  # directory names are not signed
             break
-        found[part.file] = number
-    return found
+        task_by_part[part.file] = number
+    return task_by_part
 
 
 def check_receipt(path: bytes, folder: bytes) -> Checked:
     """Checks an output against its receipt.
 
     Raises:
-        InputError: the receipt cannot be read, or it is none.
-        CorruptionError: something does not fit. The error names the part.
+        InputError: the receipt is unreadable or invalid.
+        CorruptionError: signatures are missing, or the output does not match. The error names the part.
     """
     receipt = _read(path)
     members = decode_membership(_bytes(receipt.members), shown(path))
     signed = _count(receipt, members)
     needed = 2 * members.faulty + 1
     if signed < needed:
-        raise CorruptionError(f"{signed} coordinators have signed this, but {needed} are required: {shown(path)}")
-    wrong = [*_differing(receipt, folder), *_unsigned(receipt, folder)] or [*_misdescribed(receipt, folder)]
-    if wrong:
-        more = f", and {len(wrong) - 1} more" if len(wrong) > 1 else ""
-        raise CorruptionError(f"not what the coordinators have signed: {shown(folder)}: {wrong[0]}{more}")
-    return Checked(len(receipt.parts), sum(one.bytes for one in receipt.outputs), signed, members)
+        raise CorruptionError(
+            f"{signed} coordinators have signed this receipt, but {needed} are required: {shown(path)}"
+        )
+    problems = [*_differing(receipt, folder), *_unsigned(receipt, folder)] or [*_misdescribed(receipt, folder)]
+    if problems:
+        more = f", and {len(problems) - 1} more" if len(problems) > 1 else ""
+        raise CorruptionError(
+            f"the output is not what the coordinators have signed: {shown(folder)}: {problems[0]}{more}"
+        )
+    return Checked(len(receipt.parts), sum(output.bytes for output in receipt.outputs), signed, members)
 
 
 def _read(path: bytes) -> _Receipt:
+    """Reads and decodes a receipt file, without verifying it."""
     if os.path.exists(path) and not os.path.isfile(path):  # a pipe may never end
-        raise InputError(f"no receipt: {shown(path)}: name a regular file")
+        raise InputError(f"invalid receipt: {shown(path)}: name a regular file")
     try:
-        found = msgspec.json.decode(read_public(path, _BYTES_MAX), type=_Receipt)
+        receipt = msgspec.json.decode(read_public(path, _BYTES_MAX), type=_Receipt)
     except RecursionError:
-        raise InputError(f"no receipt: {shown(path)}: it is nested too deeply") from None
+        raise InputError(f"invalid receipt: {shown(path)}: it is nested too deeply") from None
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise InputError(f"no receipt: {shown(path)}: {error}") from None
-    if found.version != VERSION:
-        raise InputError(f"a receipt of version {found.version}: {shown(path)}: install a newer mrcore")
-    return found
+        raise InputError(f"invalid receipt: {shown(path)}: {error}") from None
+    if receipt.version != VERSION:
+        raise InputError(f"cannot read a receipt of version {receipt.version}: {shown(path)}: install a newer mrcore")
+    return receipt
 
 
 def _count(receipt: _Receipt, members: Membership) -> int:
     """Returns how many coordinators have signed a receipt. Each counts once."""
-    said = statement(receipt.step, receipt.outputs)
+    signed_bytes = statement(receipt.step, receipt.outputs)
     verifier = SignatureVerifier()
-    found = 0
+    count = 0
     for number, key in enumerate(members.coordinators, 1):
-        found += verifier.holds(key, said, _bytes(receipt.signatures.get(str(number), "")))
-    return found
+        count += verifier.holds(key, signed_bytes, _bytes(receipt.signatures.get(str(number), "")))
+    return count
 
 
 def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
-    """Yields the parts that are not what was signed, and outputs that no part has."""
-    last = -1
+    """Yields a message for each part that does not match the receipt, and each signed output without a part."""
+    previous_task = -1
     names = _names(receipt)
-    ending = os.path.splitext(names[0])[1] if names else ""
-    for place, name in enumerate(names):
+    extension = os.path.splitext(names[0])[1] if names else ""
+    for index, name in enumerate(names):
         number = receipt.parts[name]
-        is_behind = number > last
-        last = number
+        is_in_order = number > previous_task
+        previous_task = number
         output = receipt.outputs[number] if 0 <= number < len(receipt.outputs) else Output(0, "")
         if not is_part_name(name) or "/" in name:
             yield f"{name} is not a valid part name"
-        elif not is_behind:  # it is there twice, or two have changed places
+        elif not is_in_order:  # a part is duplicated, or two are swapped
             yield f"{name} is out of order"
-        elif name != (due := f"part-{place:05d}{ending}"):  # names are not signed, but they follow from the order
-            yield f"{name} should be named {due}"
+        # Names are not signed, but they follow from the order.
+        elif name != (expected_name := f"part-{index:05d}{extension}"):
+            yield f"{name} should be named {expected_name}"
         elif not os.path.lexists(path := os.path.join(folder, os.fsencode(name))):
             yield f"{name} is missing"
         elif not os.path.isfile(path):
             yield f"{name} is not a regular file"
         elif file_digest(path).hex() != output.digest:
             yield f"{name} has different contents"
-    found = set(receipt.parts.values())
+    covered_tasks = set(receipt.parts.values())
     for number, output in enumerate(receipt.outputs):
-        if output.bytes and number not in found:
+        if output.bytes and number not in covered_tasks:
             yield f"the output of task {number} is in no part"
 
 
@@ -219,7 +233,7 @@ def _names(receipt: _Receipt) -> list[str]:
 
 
 def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
-    """Yields what the manifest says of the parts that is not so. Nobody has signed it, and readers go by it."""
+    """Yields a message for each error in the manifest, which readers rely on although it is not signed."""
     path = os.path.join(folder, OUTPUT_MANIFEST)
     manifest = OUTPUT_MANIFEST.decode()
     if not os.path.lexists(path):
@@ -238,7 +252,7 @@ def _misdescribed(receipt: _Receipt, folder: bytes) -> Iterable[str]:
 
 
 def _lines_of_text(path: bytes, lines: int) -> int:
-    """Returns how many lines a part has, whose bytes have so many line ends and may be compressed."""
+    """Returns a part's line count after decompression. ``lines`` is the newline count of the stored bytes."""
     compression = compression_in(os.fsdecode(path))
     if not compression:
         return lines
@@ -247,9 +261,9 @@ def _lines_of_text(path: bytes, lines: int) -> int:
 
 
 def _unsigned(receipt: _Receipt, folder: bytes) -> Iterable[str]:
-    """Yields what else a job would read that reads the directory."""
-    for found in find_inputs([folder], raw=True):
-        name = os.path.relpath(found.path, folder)
+    """Yields a message for each file that a job would read from the directory, but that the receipt lacks."""
+    for file in find_inputs([folder], raw=True):
+        name = os.path.relpath(file.path, folder)
         if name not in OUTPUT_EXTRAS and os.fsdecode(name) not in receipt.parts:
             yield f"{shown(name)} is not in the receipt"
 
@@ -259,7 +273,7 @@ def _text(data: bytes) -> str:
 
 
 def _bytes(text: str) -> bytes:
-    """Returns what :func:`_text` has made a text of; nothing if it is none."""
+    """Decodes base64 text, or returns empty bytes if it is invalid."""
     try:
         return base64.b64decode(text)
     except ValueError:
@@ -267,5 +281,5 @@ def _bytes(text: str) -> bytes:
 
 
 def certified(stage: StageLedger) -> tuple[Output, ...]:
-    """Returns the outputs of the tasks of a stage, in their order."""
+    """Returns the size and digest of each task's output in a stage, in task order."""
     return tuple([Output(size, stage.digests.get(task, b"").hex()) for task, size in enumerate(stage.sizes)])

@@ -1,4 +1,4 @@
-"""What each coordinator says of itself, for people: ``mrcore cluster show``. Nothing else is decided by it."""
+"""Collects each PBFT replica's self-reported status for ``mrcore cluster show``. It is only for display."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ if TYPE_CHECKING:
     from mrcore.distributed.pbft.quorum_files import ReplicaConnections
 
 ANSWER_S = 0.5
-"""Who does not answer within this time does not answer."""
+"""A replica that does not reply within this time is shown as unresponsive."""
 NEVER = float("inf")
 
 
 class _Asked(NamedTuple):
+    """The replies received so far, by replica number, and the callback that waits for them."""
+
     found: dict[int, ReplicaStatus]
     told: Callable[[SeenLog], None]
 
@@ -28,11 +30,11 @@ class StatusQuery:
     """Asks all replicas for their status, and combines the answers.
 
     Args:
-        connections: to the coordinators.
-        addresses: of the coordinators.
+        connections: the connections to the coordinators.
+        addresses: the coordinators' addresses.
 
     Attributes:
-        due: when to call :meth:`work`, by the clock that does not jump.
+        due: the monotonic time at which to call :meth:`work`.
     """
 
     def __init__(self, connections: ReplicaConnections, addresses: Sequence[str]) -> None:
@@ -42,41 +44,42 @@ class StatusQuery:
         self.due = NEVER
 
     def ask(self, told: Callable[[SeenLog], None]) -> None:
-        """Calls ``told`` with what the coordinators say."""
+        """Queries all replicas, and passes their combined status to the callback."""
         self._asked = _Asked({}, told)
         self.due = time.monotonic() + ANSWER_S
         self._connections.say_to_all(AskReplicaStatus())
 
     def hear(self, number: int, message: ReplicaStatus) -> None:
-        """Takes an answer."""
+        """Records a replica's reply, and completes the query once all have replied."""
         if self._asked is not None:
             self._asked.found[number] = message
             if len(self._asked.found) == len(self._addresses):
                 self._finish()
 
     def work(self, now: float) -> None:
-        """Waits no longer."""
+        """Completes the query with the replies so far if it has timed out."""
         if now >= self.due:
             self._finish()
 
     def _finish(self) -> None:
-        asked = self._asked
+        """Reports the group's view and position, and how far each replica lags behind."""
+        query = self._asked
         self._asked = None
         self.due = NEVER
-        assert asked is not None
-        view = _likely([one.view for one in asked.found.values()])
-        last = _likely([one.executed for one in asked.found.values()])
-        seen = [
+        assert query is not None
+        view = _likely([status.view for status in query.found.values()])
+        last_executed = _likely([status.executed for status in query.found.values()])
+        coordinators = [
             SeenCoordinator(
                 address,
                 number == view % len(self._addresses),
-                max(0, last - asked.found[number].executed) if number in asked.found else None,
+                max(0, last_executed - query.found[number].executed) if number in query.found else None,
             )
             for number, address in enumerate(self._addresses)
         ]
-        asked.told(SeenLog(view, last, tuple(seen), has_views=True))
+        query.told(SeenLog(view, last_executed, tuple(coordinators), has_views=True))
 
 
 def _likely(numbers: list[int]) -> int:
-    """Returns the one in the middle: a few may be wrong."""
+    """Returns the median, which tolerates a few false values, or 0 for an empty list."""
     return sorted(numbers)[len(numbers) // 2] if numbers else 0

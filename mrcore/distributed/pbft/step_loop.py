@@ -1,4 +1,4 @@
-"""An event loop without a thread: what it does depends on nothing but the calls that it gets."""
+"""A deterministic event loop without a thread, whose behaviour depends only on the calls that it receives."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from mrcore.net.event_loop import LoopClient
 
 ROUNDS_MAX = 10_000
-"""Whoever goes on for longer in one step has a defect."""
+"""The limit on loop iterations in one step. Exceeding it indicates a bug."""
 
 
 class StepLoop(EventLoop):
-    """See the module. All is done within :meth:`run`, by whoever calls it.
+    """An event loop that does its work synchronously, inside :meth:`run`.
 
-    Descriptors are numbers that mean something to the caller alone, who says with :meth:`stir` that one has something.
+    File descriptors are arbitrary numbers chosen by the caller, which signals readability with :meth:`stir`.
     """
 
-    def __init__(self) -> None:  # that of the base class starts a thread
+    def __init__(self) -> None:  # skips the base constructor, which starts a thread
         self.pid = os.getpid()
         self._calls: collections.deque[Callable[[], None]] = collections.deque()
         self._handlers: dict[int, Callable[[int], None]] = {}
@@ -33,31 +33,31 @@ class StepLoop(EventLoop):
         self.is_closing = False
 
     def soon(self, call: Callable[[], None]) -> None:
-        """Does this in the next round."""
+        """Queues a call for the next iteration."""
         self._calls.append(call)
 
     @property
     def is_alive(self) -> bool:
-        """Whether it was not closed."""
+        """Whether the loop is still open."""
         return not self.is_closing
 
     def watch(self, fd: int, mask: int, handler: Callable[[int], None] | None = None) -> None:
-        """See :meth:`mrcore.net.event_loop.EventLoop.watch`."""
+        """Registers the handler for a descriptor, or removes it if ``mask`` is 0."""
         if not mask:
             self._handlers.pop(fd, None)
         elif handler is not None:
             self._handlers[fd] = handler
 
     def stir(self, fd: int) -> None:
-        """Tells who watches a descriptor that there is something to read."""
+        """Calls a descriptor's handler, if it has one, as if the descriptor had become readable."""
         if (handler := self._handlers.get(fd)) is not None:
             handler(select.POLLIN)
 
     def run(self, now_ns: int) -> None:
-        """Does all that there is to do at a time.
+        """Runs the queued calls and the clients at the given time, until no calls are left.
 
         Raises:
-            MrcoreError: it has no end.
+            MrcoreError: calls are still queued after :data:`ROUNDS_MAX` iterations.
         """
         for _ in range(ROUNDS_MAX):
             for _ in range(len(self._calls)):
@@ -66,10 +66,10 @@ class StepLoop(EventLoop):
                 client.work(now_ns)
             if not self._calls:
                 return
-        raise MrcoreError("a step of the coordinators has no end")
+        raise MrcoreError("the coordinators' event loop did not become idle while executing a batch of requests")
 
     def close(self) -> None:
-        """Does what was to be done soon, and nothing more."""
+        """Runs the queued calls, and then closes the loop and notifies its clients."""
         while self._calls:
             self._calls.popleft()()
         self.is_closing = True

@@ -1,7 +1,7 @@
-"""A worker's connection to coordinators that check each other.
+"""A worker's connection to a group of PBFT coordinators.
 
-They name the tasks of a step by their place in the driver's file. The worker gets that file from any coordinator, and
-its hash says whether it is the right one.
+The coordinators identify a task by its index in the driver's task blob. The worker downloads that blob from any
+coordinator, and verifies it by its hash.
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ if TYPE_CHECKING:
 
 
 class FileOwner(Protocol):
-    """A worker, as far as it has files of drivers."""
+    """The parts of a worker that store and download drivers' blobs."""
 
     blobs: BlobStore
     puller: BlobPuller
 
 
 class OrderedWorkerLink(CoordinatorLink):
-    """A worker's link that holds each attempt back until it can put the task in the place of its reference."""
+    """A worker's link that holds each attempt back until its task reference has been resolved."""
 
     def __init__(
         self, loop: EventLoop, facts: Facts, worker: LinkOwner, party: Party, note: Callable[[str], None]
@@ -53,7 +53,8 @@ class OrderedWorkerLink(CoordinatorLink):
         self._puller = files.puller
         self._puller.turn = self._turn
         self._tries: dict[str, int] = {}
-        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}  # what was said of attempts that wait
+        # Queued messages of attempts that wait for their task.
+        self._held: dict[AttemptId, list[wire.FromCoordinator]] = {}
         super().__init__(loop, facts, worker, lambda connected, fail: self._dial(party, connected, fail), note)
 
     def _dial(self, party: Party, connected: Callable[..., None], fail: Callable[..., None]) -> QuorumLink:
@@ -62,20 +63,21 @@ class OrderedWorkerLink(CoordinatorLink):
         return self._group
 
     def _hear(self, message: AskPiece | BlobPiece | None) -> None:
+        """Passes a piece to the blob puller. None means that its outstanding requests must be repeated."""
         if message is None:
             self._puller.restart()
         elif isinstance(message, BlobPiece):
             self._puller.take(message)
 
     def say(self, message: wire.FromWorker) -> None:
-        """Sends a message. Questions for pieces of files need no order."""
+        """Sends a message. Requests for file pieces bypass consensus."""
         if isinstance(message, AskPiece):
             self._group.files.ask(message)
         else:
             super().say(message)
 
     def _turn(self, blob: str) -> bool:
-        """Hears that a coordinator does not have a file, or has a wrong one; returns whether to ask the next one."""
+        """Switches to the next coordinator after a missing or wrong blob. Returns False once all were tried."""
         tries = self._tries.pop(blob, 0) + 1
         if tries >= self._size:
             return False
@@ -86,22 +88,22 @@ class OrderedWorkerLink(CoordinatorLink):
     # ---- attempts that wait for their tasks ------------------------------------------------------------
 
     def _running(self) -> Sequence[RunningAttempt]:
-        """Returns all attempts, also those whose tasks are not here yet."""
-        return [*self._owner.running(), *[RunningAttempt(one, 0) for one in self._held]]
+        """Returns all attempts, including those that are waiting for their task."""
+        return [*self._owner.running(), *[RunningAttempt(attempt, 0) for attempt in self._held]]
 
     def _abort_attempts(self) -> None:
-        """Ends all attempts."""
+        """Aborts all attempts, including those that are waiting for their task."""
         self._held.clear()
         self._owner.lose_lease()
 
     def _deliver(self, message: wire.FromCoordinator) -> None:
-        """Passes a message on, as soon as the task that it is about is here."""
+        """Forwards a message to the worker, or queues it until its attempt's task has been downloaded."""
         attempt = getattr(message, "attempt", None)
         if isinstance(message, wire.StartAttempt) and attempt not in self._held:
             try:
                 reference = decode_reference(message.spec)
             except msgspec.DecodeError:
-                reference = None  # the worker says what is wrong
+                reference = None  # the worker will report the malformed spec
             if reference is not None:
                 self._held[message.attempt] = [message]
                 self._find(message.attempt, reference)
@@ -119,6 +121,7 @@ class OrderedWorkerLink(CoordinatorLink):
         self._puller.want(reference.blob, reference.size, lambda error: self._begin(attempt, reference, error))
 
     def _begin(self, attempt: AttemptId, reference: TaskReference, error: MrcoreError | None) -> None:
+        """Delivers an attempt's queued messages with the resolved task, or fails the attempt."""
         messages = self._held.pop(attempt, None)
         if messages is None:
             return
@@ -126,9 +129,9 @@ class OrderedWorkerLink(CoordinatorLink):
             if error is not None:
                 raise error
             spec = read_task(self._blobs.map(reference.blob), reference.number)
-        except (MrcoreError, KeyError) as wrong:
-            text = "its task is gone" if isinstance(wrong, KeyError) else str(wrong)
-            kind = FailureClass.DEFECT if isinstance(wrong, CorruptionError) else FailureClass.BAD_INPUT
+        except (MrcoreError, KeyError) as failure:
+            text = "the file with the attempt's task is missing" if isinstance(failure, KeyError) else str(failure)
+            kind = FailureClass.DEFECT if isinstance(failure, CorruptionError) else FailureClass.BAD_INPUT
             self._fail(attempt, kind, text)
             return
         for message in messages:
@@ -142,13 +145,13 @@ class OrderedWorkerLink(CoordinatorLink):
 def link_to_group(
     addresses: Sequence[Address], tokens: TokenSource, note: Callable[[str], None] = lambda text: None
 ) -> Callable[[EventLoop, Facts, LinkOwner], CoordinatorLink]:
-    """Returns what makes the link of a worker to coordinators that check each other.
+    """Returns a factory of links from a worker to a PBFT group.
 
-    Args, Raises: see :func:`mrcore.distributed.pbft.driver_link.link_to_group`.
+    For the arguments and errors, see :func:`mrcore.distributed.pbft.driver_link.link_to_group`.
     """
 
     def make(loop: EventLoop, facts: Facts, owner: LinkOwner) -> CoordinatorLink:
         return OrderedWorkerLink(loop, facts, owner, party_at(addresses, tokens, Role.WORKER, facts.name), note)
 
-    party_at(addresses, tokens, Role.WORKER, "worker")  # so that a wrong file is noticed at once
+    party_at(addresses, tokens, Role.WORKER, "worker")  # fail early on a wrong token file
     return make

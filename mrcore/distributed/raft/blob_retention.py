@@ -1,4 +1,4 @@
-"""Keeps the files of the jobs that run, on a coordinator that may be the next to lead."""
+"""Keeps the blobs of running jobs on a follower, which may become the next leader."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ class BlobRetention:
     """Pins and fetches the blobs of a step when it is admitted, and unpins them when it ends.
 
     Args:
-        blobs: has the files.
-        get: gets those of a step that are not here.
+        blobs: the local blob store.
+        get: downloads any of a step's blobs that are missing.
     """
 
     def __init__(self, blobs: BlobStore, get: Callable[[str, Sequence[TaskBlob]], None]) -> None:
@@ -29,7 +29,7 @@ class BlobRetention:
         self._get = get
 
     def replica_of(self, snapshot: Snapshot) -> Replica:
-        """Returns what a snapshot has. The files follow it, and the entries that it is given later."""
+        """Returns a replica restored from a snapshot, and retains the blobs of its current and future steps."""
         replica = Replica(snapshot.data, self._hear)
         for job in replica.ledger.jobs.values():
             if not job.outcome:

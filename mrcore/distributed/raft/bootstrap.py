@@ -1,7 +1,7 @@
-"""Bootstraps the log of a group: empty, or with all that a coordinator knows that was alone.
+"""Bootstraps the log of a Raft group, either empty or from the journal of a standalone coordinator.
 
-It begins once. A coordinator that has lost its log must not begin again under its old name: it would vote twice, and
-for a leader that lacks what was final.
+A log is bootstrapped only once. A coordinator that has lost its log must not start again under its old name: it could
+vote twice in a term, or for a leader that lacks committed entries.
 """
 
 from __future__ import annotations
@@ -30,14 +30,16 @@ _OLD = b"journal-before-raft"
 
 
 def open_disk(state: bytes, group: Group) -> RaftDisk:
-    """Returns the log in a state directory; begins it if there is none.
+    """Opens the Raft log in a state directory, bootstrapping it if there is none.
 
     Raises:
-        UsageError: it must not begin here.
-        MrcoreError: it cannot be opened.
+        UsageError: it is not safe to bootstrap a log in this directory.
+        MrcoreError: the log cannot be opened.
     """
-    place = os.path.join(state, RAFT)
-    if not os.path.isdir(place):  # who is refused leaves none: it would keep out the coordinator that was alone
+    log_directory = os.path.join(state, RAFT)
+    # Check before creating the directory. If a refused start left it behind, the standalone coordinator could no longer
+    # start.
+    if not os.path.isdir(log_directory):
         _check_beginning(state, group)
     try:
         disk = RaftDisk(
@@ -46,7 +48,7 @@ def open_disk(state: bytes, group: Group) -> RaftDisk:
     except CorruptionError as error:
         if not str(error).startswith(CORRUPT):
             raise
-        raise CorruptionError(f"{error}: remove {shown(place)}, and {_how_to_go_on(group)}") from error
+        raise CorruptionError(f"{error}: remove {shown(log_directory)}, and {_how_to_go_on(group)}") from error
     _leave_old_log(state)
     return disk
 
@@ -58,7 +60,7 @@ def _how_to_go_on(group: Group) -> str:
 
 
 def _check_beginning(state: bytes, group: Group) -> None:
-    """Raises UsageError if a log must not begin in a state directory."""
+    """Raises UsageError if it is not safe to bootstrap a new log in a state directory."""
     if belongs_to_group(state) and not (group.joins and len(group.names) > 1):
         raise UsageError(f"the log is missing: {shown(os.path.join(state, RAFT))}: {_how_to_go_on(group)}")
     if os.path.isdir(os.path.join(state, _JOURNAL)) and (group.joins or len(group.names) > 1):
@@ -69,19 +71,18 @@ def _check_beginning(state: bytes, group: Group) -> None:
 
 
 def _first_snapshot(state: bytes, group: Group) -> Snapshot:
-    """Returns the snapshot with which the log of a group begins.
+    """Returns the initial snapshot of a new Raft log: empty, or converted from a standalone journal.
 
-    The others of a group begin with nothing. So one that begins with something has to be the first one, and they get it
-    when they join.
+    Founding members start empty. A coordinator with existing state must therefore found the group alone, and the others
+    receive that state when they join.
 
     Args:
         state: the state directory.
-        group: who founds the group.
+        group: the founding members.
 
     Raises:
-        UsageError: there was a log here, and it is lost; or that of a coordinator that was alone is here, and others
-            found the group, too.
-        MrcoreError: that log cannot be read.
+        UsageError: the directory has lost its Raft log, or has a standalone journal while there are other founders.
+        MrcoreError: the standalone journal cannot be read.
     """
     _check_beginning(state, group)
     if belongs_to_group(state):
@@ -92,11 +93,11 @@ def _first_snapshot(state: bytes, group: Group) -> Snapshot:
     log = FileLog(RealDisk(own_folder(state, _JOURNAL)), int.from_bytes(os.urandom(8)))
     image = encode_image(0, own_secret(state), encode_ledger(log.ledger))
     log.close()
-    return Snapshot(1, 0, voters, image)  # who has nothing lacks it
+    return Snapshot(1, 0, voters, image)  # index 1, so that a member with an empty log is sent the snapshot
 
 
 def _leave_old_log(state: bytes) -> None:
-    """Puts the log of a coordinator that was alone aside, when the group has it."""
+    """Renames a standalone coordinator's journal out of the way, once its contents are in the Raft log."""
     with writing(state):
         if os.path.isdir(os.path.join(state, _JOURNAL)):
             os.rename(os.path.join(state, _JOURNAL), os.path.join(state, _OLD))

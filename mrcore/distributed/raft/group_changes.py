@@ -1,7 +1,7 @@
-"""How a group of coordinators changes: somebody is new, or has lost his state directory and takes his own place anew.
+"""Raft membership changes, for a new coordinator or one that rejoins after losing its state directory.
 
-In the log, the one with number 2 is called ``2`` if it has founded the group, else ``2.STATE`` with the random name of
-its state directory. So who has forgotten his votes is another voter than before.
+In the log, coordinator 2 is named ``2`` if it is a founder, and otherwise ``2.STATE``, with the random id of its state
+directory. A coordinator that has lost its votes thus returns as a different voter.
 """
 
 from __future__ import annotations
@@ -23,23 +23,27 @@ def name_in_log(number: str, state: str, *, joins: bool) -> str:
     return f"{number}.{state}" if joins else number
 
 
-def next_group(group: Group, here: Mapping[str, str]) -> Group | None:
-    """Returns the next step towards the group of those who are here; None: there is nothing to do.
+def next_group(group: Group, connected: Mapping[str, str]) -> Group | None:
+    """Returns the next single membership change towards the connected coordinators, or None if none is needed.
 
-    First the one goes whose place somebody else has taken, then that one gets the log, and then a vote.
+    A replaced member is removed first. A new one is then added as a learner, and finally promoted to a voter.
 
     Args:
-        group: in the log.
-        here: by the numbers of coordinators, the names of those who are here.
+        group: the current membership in the log.
+        connected: the log names of the connected coordinators, by number.
     """
     for name in group.all:
-        if here.get(number_of(name), name) != name:
-            left = [tuple([one for one in some if one != name]) for some in (group.voters, group.learners)]
-            return Group(*left)
-    for name in here.values():
+        if connected.get(number_of(name), name) != name:
+            remaining = [
+                tuple([member for member in members if member != name]) for members in (group.voters, group.learners)
+            ]
+            return Group(*remaining)
+    for name in connected.values():
         if name not in group.all:
             return Group(group.voters, tuple(sorted([*group.learners, name])))
     for name in group.learners:
-        if name in here.values():
-            return Group(tuple(sorted([*group.voters, name])), tuple([one for one in group.learners if one != name]))
+        if name in connected.values():
+            return Group(
+                tuple(sorted([*group.voters, name])), tuple([member for member in group.learners if member != name])
+            )
     return None

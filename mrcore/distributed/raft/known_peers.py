@@ -1,8 +1,8 @@
-"""The peers that a coordinator has met, with the state directory of each, and the group to which it belongs.
+"""Records a coordinator's Raft group, and the state directory id of each peer that it has seen.
 
-A group is founded when all its coordinators have met with empty logs. Its name is made of the names of their state
-directories, so all of them find the same one. Before that nobody votes: some of them could elect a leader while the
-others have a log already. Who comes later says that he joins.
+A group is founded once all its coordinators have connected with empty logs. Its id is derived from the ids of their
+state directories, so all compute the same one. No coordinator votes before that, because some could otherwise elect a
+leader while the others already have a log. A coordinator that is added later must use ``--join``.
 """
 
 from __future__ import annotations
@@ -24,10 +24,10 @@ _FILE = b"coordinators"
 
 
 class _Known(msgspec.Struct, array_like=True):
-    state: str  # the name of the own state directory
-    name: str = ""  # of this coordinator in the log
-    group: str = ""  # empty: it belongs to none yet
-    states: dict[str, str] = {}  # of the others, by their numbers
+    state: str  # the id of this coordinator's state directory
+    name: str = ""  # this coordinator's name in the log
+    group: str = ""  # the group's id; empty until it has founded or joined one
+    states: dict[str, str] = {}  # the peers' state directory ids, by coordinator number
 
 
 class KnownPeers:
@@ -35,8 +35,8 @@ class KnownPeers:
 
     Args:
         folder: the state directory.
-        number: of this coordinator.
-        joins: whether it says that it joins a group. That counts until it belongs to one.
+        number: this coordinator's number.
+        joins: whether it was started with ``--join``. This is ignored once it belongs to a group.
     """
 
     def __init__(self, folder: bytes, number: str, *, joins: bool) -> None:
@@ -46,7 +46,7 @@ class KnownPeers:
         if not self._known.group:
             self._known.name = name_in_log(number, self._known.state, joins=joins)
         self.number = number
-        self._told: dict[str, str] = {}  # to which groups the others belong, by their numbers
+        self._told: dict[str, str] = {}  # the group id that each peer reported, by number
         self._keep()
 
     def _keep(self) -> None:
@@ -54,64 +54,65 @@ class KnownPeers:
 
     @property
     def state(self) -> str:
-        """The name of the own state directory."""
+        """The random id of this coordinator's state directory."""
         return self._known.state
 
     @property
     def name(self) -> str:
-        """What this coordinator is called in the log."""
+        """This coordinator's name in the log."""
         return self._known.name
 
     @property
     def group(self) -> str:
-        """The name of the group; empty: it is not founded yet, or this coordinator has not joined it."""
+        """The group's id, or empty if this coordinator has not founded or joined one yet."""
         return self._known.group
 
     @property
     def joins(self) -> bool:
-        """Whether this coordinator is called like one that has joined."""
+        """Whether this coordinator has the name of a joiner rather than a founder."""
         return self.name != self.number
 
     def meet(self, number: str, state: str, name: str, group: str) -> str:
-        """Meets another coordinator; returns why he must not be heard, or nothing.
+        """Checks and records a peer's identity. Returns the reason to reject it, or "" if it is accepted.
 
         Args:
-            number: of the other one.
-            state: the name of his state directory.
-            name: his name in the log.
-            group: to which he belongs.
+            number: the peer's number.
+            state: the id of its state directory.
+            name: its name in the log.
+            group: the id of its group, or empty.
         """
-        known = self._known
+        saved = self._known
         is_joining = name == name_in_log(number, state, joins=True)
-        if known.group and group not in ("", known.group):
-            return "it belongs to another Raft group: check --state of both"
-        is_same = known.states.get(number) == state
-        is_new_member = number not in known.states and group == known.group  # he knows the name of the group
-        if not (is_same or is_joining or is_new_member) and (known.group or number in known.states):
-            how = "start it with its original directory, or with --join if it is new or that directory is lost"
-            return f"it may have forgotten a vote, because its state directory has changed: {how}"
+        if saved.group and group not in ("", saved.group):
+            return "the peer belongs to another Raft group: check --state of both coordinators"
+        is_same = saved.states.get(number) == state
+        is_new_member = number not in saved.states and group == saved.group  # it already knows the group's id
+        if not (is_same or is_joining or is_new_member) and (saved.group or number in saved.states):
+            remedy = "start it with its original directory, or with --join if it is new or that directory is lost"
+            return f"the peer may have forgotten a vote, because its state directory has changed: {remedy}"
         self._told[number] = group
-        if not is_same or (self.joins and group and not known.group):
-            known.states[number] = state
-            known.group = known.group or (group if self.joins else "")
+        if not is_same or (self.joins and group and not saved.group):
+            saved.states[number] = state
+            saved.group = saved.group or (group if self.joins else "")
             self._keep()
         return ""
 
     def found(self, numbers: Sequence[str]) -> str:
-        """Founds the group if all have met; returns why that is not so, or nothing."""
-        known = self._known
-        if known.group or self.joins:
+        """Founds the group once all coordinators have been seen. Returns why voting must wait, or else ""."""
+        saved = self._known
+        if saved.group or self.joins:
             return ""
-        if missing := [number for number in numbers if number not in {self.number: "", **known.states}]:
+        if missing := [number for number in numbers if number not in {self.number: "", **saved.states}]:
             return f"bootstrap needs all coordinators: waiting for {', '.join(missing)}"
-        name = self._name_of(known.states)
+        name = self._name_of(saved.states)
         if any(group not in ("", name) for group in self._told.values()):
-            return "the others have a log already: start this one with --join"
-        known.group = name
+            return "the other coordinators have a log already: start this one with --join"
+        saved.group = name
         self._keep()
         return ""
 
     def _name_of(self, states: dict[str, str]) -> str:
+        """Returns the group id: a hash of the numbers and state directory ids of all founders."""
         founders = sorted({**states, self.number: self._known.state}.items())
         return hashlib.sha256(msgspec.msgpack.encode(founders)).hexdigest()[:16]
 
@@ -123,7 +124,7 @@ def belongs_to_group(folder: bytes) -> bool:
 
 
 def forget_group(folder: bytes) -> None:
-    """Makes a state directory one that nobody has met. It gets another name."""
+    """Deletes a state directory's record of its group and peers, so that it gets a new id."""
     with writing(folder):
         os.unlink(os.path.join(folder, _FILE))
         sync_directory(folder)
