@@ -1,5 +1,15 @@
 """Hosts coordinators on Raft, for automatic failover. The protocol itself is :mod:`mrcore.cluster.raft`.
 
+Unlike :mod:`mrcore.distributed.pbft`, it tolerates only crashes and partitions, and only the leader schedules. Start
+with ``raft_coordinator``.
+
+- The Raft node: ``raft_runner``, ``raft_disk`` and ``peer_links``.
+- The leader: ``takeover`` and ``raft_backend``.
+- Followers: ``replica``, ``blob_retention`` and ``pending_connections``.
+- Membership: ``bootstrap``, ``known_peers`` and ``group_changes``.
+
+Design decisions:
+
 - Peers, workers and drivers share one port, so one list of addresses and one firewall rule suffice.
 - Followers redirect. Proxying would double the traffic, and hide a leader that hangs.
 - The results of tasks are batched for up to 100 ms, which saves the coordinator's processor time. Workers send lost

@@ -1,10 +1,10 @@
-"""The connections between the coordinators of a cluster. Each dials all others, and speaks on the connections it made.
+"""The connections between Raft coordinators. Each dials all the others, and sends only on its own connections.
 
-So a message goes one way on a connection, and its answer comes on another one. A message may be lost: with a connection
-that breaks, or because too much waits for a slow coordinator.
+A reply therefore arrives on a different connection than its request. Messages may be lost when a connection breaks, or
+when too much is queued for a slow peer.
 
-The first message on each connection says who speaks. Nothing else counts of somebody who knows other coordinators, or
-whose votes might count twice (:mod:`mrcore.distributed.raft.known_peers`).
+The first message on a connection identifies the sender. A peer is rejected if it has a different list of coordinators,
+or if its votes might count twice (:mod:`mrcore.distributed.raft.known_peers`).
 """
 
 from __future__ import annotations
@@ -55,19 +55,19 @@ _encode = msgspec.msgpack.Encoder().encode
 
 
 class Group:
-    """Who belongs to the coordinators of a cluster, as somebody has typed it.
+    """The coordinators of a cluster, as given on the command line.
 
     Args:
-        addresses: of all coordinators.
-        number: of this one, from 1.
-        joins: whether the group was there before this one.
+        addresses: the addresses of all coordinators.
+        number: this coordinator's one-based number.
+        joins: whether this coordinator joins an existing group.
 
     Attributes:
-        me: the number of this one.
-        names: the numbers of all, in their order.
+        me: this coordinator's number, as a string.
+        names: the numbers of all coordinators, in order.
 
     Raises:
-        UsageError: there is no such number, or an address is there twice.
+        UsageError: the number is out of range, or an address is duplicated.
     """
 
     def __init__(self, addresses: Sequence[Address], number: int, *, joins: bool = False) -> None:
@@ -75,28 +75,28 @@ class Group:
             raise UsageError(f"no coordinator has the number {number}: --peers names {len(addresses)}")
         if len({*addresses}) < len(addresses):
             raise UsageError("--peers names a coordinator twice: give each its own address")
-        self.names = tuple([str(place + 1) for place in range(len(addresses))])
+        self.names = tuple([str(index + 1) for index in range(len(addresses))])
         self.addresses = dict(zip(self.names, addresses, strict=True))
         self.me = str(number)
         self.joins = joins
 
 
 class PeerLinks:
-    """See the module. All calls are made on the thread of the loop, but the constructor's.
+    """Maintains the connections to all Raft peers. After construction, it is used only on the event loop thread.
 
     Args:
-        loop: has the thread.
+        loop: the event loop.
         group: all coordinators.
         folder: the state directory.
-        tokens: has peer tokens.
-        take: gets the name of a coordinator in the log, and what it says.
-        met: gets the number of a coordinator to which there is a connection now.
-        lost: gets the name in the log of one that has closed its connection, as a process does that dies.
-        note: takes a line for the log.
+        tokens: supplies the peer tokens.
+        take: called with a peer's name in the log and each message from it.
+        met: called with a peer's number when the connection to it is established.
+        lost: called with a peer's name in the log when its connection closes, as happens when its process dies.
+        note: writes a diagnostic line.
 
     Attributes:
-        me: the name of this coordinator in the log.
-        known: whom it has met.
+        me: this coordinator's name in the log.
+        known: the persistent record of the peers seen so far.
     """
 
     def __init__(
@@ -120,21 +120,21 @@ class PeerLinks:
         self.known = KnownPeers(folder, group.me, joins=group.joins)
         self.me = self.known.name
         self._process = os.urandom(8).hex()
-        self._processes: dict[str, str] = {}  # by name in the log, that of the last connection
+        self._processes: dict[str, str] = {}  # the process id on each peer's latest connection, by name in the log
         self._others = {
             number: ReplicaConnection(loop, address, (Role.PEER, group.me), tokens, self)
             for number, address in group.addresses.items()
             if number != group.me
         }
-        self._said = dict[str, str]()  # the last complaint about each coordinator
-        self._inward: dict[IncomingConnection, None] = {}  # each is named as its coordinator is in the log
+        self._said = dict[str, str]()  # the last warning logged about each coordinator
+        self._inward: dict[IncomingConnection, None] = {}  # each is named with its peer's name in the log
 
     def introduction(self, to: str) -> Introduce:
-        """Returns who this coordinator is, for another one."""
-        places = tuple([str(one) for one in self._group.addresses.values()])
-        known = self.known
+        """Returns the message that identifies this coordinator to the given peer."""
+        addresses = tuple([str(address) for address in self._group.addresses.values()])
+        peers = self.known
         return Introduce(
-            to, self.me, __version__, places, known.state, self._process, known.group, self._tokens.digest()
+            to, self.me, __version__, addresses, peers.state, self._process, peers.group, self._tokens.digest()
         )
 
     def send(self, to: str, message: Said) -> None:
@@ -143,29 +143,29 @@ class PeerLinks:
             self._others[number].send(_encode(message))
 
     def is_here(self, name: str) -> bool:
-        """Whether a coordinator has a connection to this one. If its process dies, it has none at once."""
+        """Returns whether a peer has a connection to this coordinator. The death of its process closes it at once."""
         return bool(name) and any(link.name == name for link in self._inward)
 
     @property
     def here(self) -> dict[str, str]:
-        """The names in the log of those who are here, by their numbers."""
+        """The log names of this coordinator and its connected peers, by number."""
         names = [self.me, *(link.name for link in self._inward)]
         return {number_of(name): name for name in names if name}
 
     def complain(self, name: str, text: str) -> None:
-        """Writes into the log what is wrong with a coordinator, once."""
+        """Logs a problem with a peer, unless it is the same as the last one logged for that peer."""
         if self._said.get(name) != text:
             self._said[name] = text
             self._note(f"coordinator {name} ({self._group.addresses.get(name, 'unknown')}): {text}")
 
     def close(self) -> None:
-        """Ends all connections."""
+        """Closes all connections."""
         for other in self._others.values():
             other.close()
         for link in list(self._inward):
             link.connection.close()
 
-    # ---- connections that this one has made: see mrcore.net.reconnecting.ReplicaHandler -------------------
+    # ---- outgoing connections: see mrcore.net.reconnecting.ReplicaHandler -------------------
 
     def on_connected(self, link: ReplicaConnection) -> None:
         """Introduces this coordinator."""
@@ -184,10 +184,10 @@ class PeerLinks:
     def _number_at(self, link: ReplicaConnection) -> str:
         return next(number for number, other in self._others.items() if other is link)
 
-    # ---- connections that others have made ----------------------------------------------------------------
+    # ---- incoming connections ----------------------------------------------------------------
 
     def admit(self, known: Known) -> None:
-        """Takes a connection of another coordinator."""
+        """Starts reading from another coordinator's connection, unless its number is not a peer's."""
         name = known.peer.identity
         if name not in self._others:
             self.complain(name, "refused, because it claims this coordinator's number: check its --id and --peers")
@@ -211,32 +211,40 @@ class PeerLinks:
             self._lost(link.name)
 
     def _meet(self, number: str, message: Said) -> str:
-        """Looks who speaks; returns his name in the log.
+        """Validates a peer's introduction, and returns the peer's name in the log.
 
         Raises:
-            ProtocolError: he must not be heard.
+            ProtocolError: the peer's version, configuration or identity is not acceptable.
         """
-        mine = self.introduction(self._group.me)
+        expected = self.introduction(self._group.me)
         if not isinstance(message, Introduce):
-            raise ProtocolError("it did not identify itself")
-        if message.release != mine.release:
+            raise ProtocolError("the peer did not identify itself")
+        if message.release != expected.release:
             theirs = message.release
-            ours = mine.release
-            raise ProtocolError(f"it runs mrcore {theirs}, and this one {ours}: install the same on all")
-        known = min(len(message.coordinators), len(mine.coordinators))  # new ones come behind the others
-        if message.coordinators[:known] != mine.coordinators[:known]:
+            ours = expected.release
+            raise ProtocolError(
+                f"the peer runs mrcore {theirs}, but this coordinator runs {ours}: install the same version on all"
+            )
+        common = min(len(message.coordinators), len(expected.coordinators))  # new coordinators are appended to the list
+        if message.coordinators[:common] != expected.coordinators[:common]:
             theirs = ",".join(message.coordinators)
-            ours = ",".join(mine.coordinators)
-            raise ProtocolError(f"it was started with --peers {theirs}, and this one with {ours}: give all the same")
-        if message.to != mine.to:
-            raise ProtocolError(f"it expects this coordinator, number {mine.to}, to be {message.to}: check both --id")
+            ours = ",".join(expected.coordinators)
+            raise ProtocolError(
+                f"the peer was started with --peers {theirs}, but this coordinator with {ours}: give all the same list"
+            )
+        if message.to != expected.to:
+            raise ProtocolError(
+                f"the peer expects this coordinator, number {expected.to}, to be {message.to}: check --id of both"
+            )
         if number_of(message.name) != number or (
             self.is_here(message.name) and self._processes[message.name] != message.process
         ):
-            raise ProtocolError("another process has its identity: start each coordinator once, with its own --state")
-        if why := self.known.meet(number, message.state, message.name, message.group):
-            raise ProtocolError(why)
+            raise ProtocolError(
+                "another process has the peer's identity: start each coordinator once, with its own --state"
+            )
+        if reason := self.known.meet(number, message.state, message.name, message.group):
+            raise ProtocolError(reason)
         self._processes[message.name] = message.process
-        if message.tokens != mine.tokens:
+        if message.tokens != expected.tokens:
             self.complain(number, "its tokens differ from this coordinator's: copy the file to all coordinators")
         return message.name

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 PENDING_MAX = 4096
 PENDING_S = 2.0
-"""After this time a peer should ask another coordinator: this one may be cut off."""
+"""After this time a peer should try another coordinator, because this one may be partitioned."""
 
 
 class _Pending(NamedTuple):
@@ -33,7 +33,7 @@ class PendingConnections:
 
     @property
     def is_empty(self) -> bool:
-        """Whether nobody waits."""
+        """Whether no connections are pending."""
         return not self._pending
 
     def add(self, known: Known) -> None:
@@ -44,23 +44,24 @@ class PendingConnections:
 
     def take_all(self) -> list[Known]:
         """Returns all connections, which belong to the caller from then on."""
-        taken = self._pending
+        connections = self._pending
         self._pending = []
-        return [pending.known for pending in taken]
+        return [pending.known for pending in connections]
 
     def redirect(self, address: str) -> None:
         """Sends the leader's address to the peers, and closes their connections.
 
         Args:
-            address: empty if there is no leader. Then only peers that have waited for ``PENDING_S`` are told.
+            address: empty if there is no leader. In that case only peers that have waited for ``PENDING_S`` get a
+                reply.
         """
-        since = time.monotonic() - PENDING_S
-        leaving = [pending for pending in self._pending if address or pending.since < since]
-        self._pending = [pending for pending in self._pending if not address and pending.since >= since]
+        cutoff = time.monotonic() - PENDING_S
+        leaving = [pending for pending in self._pending if address or pending.since < cutoff]
+        self._pending = [pending for pending in self._pending if not address and pending.since >= cutoff]
         message = msgspec.msgpack.encode(LedBy(address))
         for known, _ in leaving:
             try:
                 known.connection.send(StampedFrames(process_clock()).encode(message))
                 known.connection.close()
-            except OSError:  # it has gone
+            except OSError:  # the peer has disconnected
                 known.connection.abort()

@@ -1,7 +1,7 @@
-"""The backend of a coordinator that leads a Raft group: its log is final when a quorum has it.
+"""The backend of a coordinator that leads a Raft group. A record is committed once a quorum has it.
 
-The coordinator has a thread of its own, and the group another one, so that heartbeats go on while the coordinator
-works. All calls between the two are passed on.
+The coordinator's server and the Raft node run on separate threads, so that heartbeats continue while the server is
+busy. Calls between them are posted to each other's event loops.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ ENTRY_BYTES = 1 << 20
 """Records go into one entry up to this size, so that heartbeats get through between entries."""
 
 
-LOOK_S = 1.0  # between two looks whether the group still has a thread
+LOOK_S = 1.0  # how often a blocked append checks that the Raft thread is alive
 
 
 class Leader(Protocol):
-    """The group, as long as this coordinator leads it. All calls but ``spread`` are made on the thread of its loop.
+    """The Raft node as the leader's server uses it. All methods except ``spread`` must run on its loop thread.
 
     Attributes:
-        loop: has the thread.
-        runner: has the node.
-        blobs: of this coordinator.
-        addresses: where others connect.
+        loop: the Raft event loop.
+        runner: drives the Raft node.
+        blobs: this coordinator's blob store.
+        addresses: the addresses that peers connect to.
     """
 
     loop: EventLoop
@@ -50,7 +50,7 @@ class Leader(Protocol):
     addresses: tuple[str, ...]
 
     def propose(self, term: int, data: Sequence[bytes], told: Callable[[int], None]) -> None:
-        """Appends entries. Calls ``told`` with the index of the last one when they are final; 0: they may not be."""
+        """Appends entries, and calls back with the last index once committed, or with 0 if leadership is lost."""
         ...
 
     def compact(self, term: int, index: int, data: bytes) -> None: ...
@@ -60,14 +60,14 @@ class Leader(Protocol):
 
 
 class RaftLog:
-    """See :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog`.
+    """A :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog` that commits through Raft.
 
     Args:
-        leader: see there.
-        term: in which it leads. What comes later than that does nothing.
-        replica: what the log has come to. It belongs to this object from now on.
-        secret: of the cluster.
-        clock: by how much this machine's clock may be wrong.
+        leader: the Raft node.
+        term: the term in which it leads. Calls have no effect once that term is over.
+        replica: the state built from the committed entries. This object takes ownership of it.
+        secret: the cluster secret.
+        clock: bounds the error of this machine's clock.
     """
 
     linger_s = 0.1
@@ -85,27 +85,27 @@ class RaftLog:
         self.recovery = Recovery(1, None, [], 0)
 
     def append(self, records: Iterable[bytes]) -> None:
-        """Returns when a quorum has the records."""
+        """Appends records, and blocks until a quorum has them. Raises DeposedError if leadership is lost."""
         entries = list[bytes]()
-        some = list[bytes]()
+        batch = list[bytes]()
         size = 0
         for record in records:
-            some.append(record)
+            batch.append(record)
             size += len(record)
             if size >= ENTRY_BYTES:
-                entries.append(self._entry(some))
-                some = []
+                entries.append(self._entry(batch))
+                batch = []
                 size = 0
-        if some:
-            entries.append(self._entry(some))
+        if batch:
+            entries.append(self._entry(batch))
         if not entries:
             return
-        done: queue.SimpleQueue[int] = queue.SimpleQueue()
-        self._leader.loop.soon(lambda: self._leader.propose(self.term, entries, done.put))
+        results: queue.SimpleQueue[int] = queue.SimpleQueue()
+        self._leader.loop.soon(lambda: self._leader.propose(self.term, entries, results.put))
         index = -1
         while index < 0:
             try:
-                index = done.get(timeout=LOOK_S)
+                index = results.get(timeout=LOOK_S)
             except queue.Empty:
                 index = index if self._leader.loop.is_alive else 0
         if not index:
@@ -115,11 +115,12 @@ class RaftLog:
         self.size += sum(map(len, entries))
 
     def _entry(self, records: list[bytes]) -> bytes:
+        """Encodes records as one log entry, with an upper bound of the current time and any new cluster secret."""
         self._time_ns = max(self._time_ns, self._clock.now(time.time_ns()).latest_ns)
         return encode_decided(Decided(self._time_ns, tuple(records), self._secret if self._is_secret_new else b""))
 
     def compact(self, snapshot: bytes) -> bool:
-        """Replaces the records by a snapshot on this coordinator. The others make their own."""
+        """Replaces the records with a snapshot on this coordinator. Followers take their own snapshots."""
         index = self._index
         data = encode_image(self._time_ns, self._secret, snapshot)
         self._leader.loop.soon(lambda: self._leader.compact(self.term, index, data))
@@ -127,22 +128,19 @@ class RaftLog:
         return True
 
     def close(self) -> None:
-        """Does nothing: the group has the log."""
+        """Does nothing, because the Raft node owns the log."""
 
     def abandon(self) -> None:
-        """Does nothing: the group has the log."""
+        """Does nothing, because the Raft node owns the log."""
 
 
 class RaftBackend:
-    """See the module, and :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend`.
+    """The :class:`mrcore.distributed.coordinator.backend.CoordinatorBackend` of a Raft leader, for one term.
 
     Args:
-        leader: see there.
-        log: of the group.
-        secret: of the cluster.
-
-    Attributes:
-        admit: takes a connection, on the thread of the coordinator; None until it listens.
+        leader: the Raft node.
+        log: the replicated log.
+        secret: the cluster secret.
     """
 
     def __init__(self, leader: Leader, log: RaftLog, secret: bytes) -> None:
@@ -153,13 +151,15 @@ class RaftBackend:
         self.addresses = leader.addresses
         self.count_voters()
         self._loop: EventLoop
+        # Hands a connection to the server, on the server's thread. None while it is not listening.
         self._admit: Callable[[Known], None] | None = None
-        self._passed: list[PeerConnection] = []  # those that the coordinator has got
+        self._passed: list[PeerConnection] = []  # connections that were handed to the server
 
     def count_voters(self) -> None:
-        """Notes what must hold so that nothing is lost; on the thread of the group. Only voters help with that."""
+        """Updates ``safe`` from the number of voters; learners add no fault tolerance. Runs on the Raft thread."""
         node = self._leader.runner.node
-        size = min(len(node.log.group.voters), len(node.log.group_at(node.commit).voters))  # a change may be on its way
+        # A membership change may be uncommitted.
+        size = min(len(node.log.group.voters), len(node.log.group_at(node.commit).voters))
         self.safe = f"while at most {(size - 1) // 2} of {size} coordinators are down or cut off"
 
     def open_log(self) -> RaftLog:
@@ -167,27 +167,27 @@ class RaftBackend:
         return self._log
 
     def listen(self, loop: EventLoop, admit: Callable[[Known], None]) -> None:
-        """Takes connections that the group passes on."""
+        """Registers the handler for the connections that the Raft thread accepts."""
         self._loop = loop
         self._admit = admit
 
     def pass_on(self, known: Known) -> None:
-        """Gives the coordinator a connection of a worker or a driver; on the thread of the group."""
+        """Moves a worker's or driver's connection to the server's loop. Runs on the Raft thread."""
         admit = self._admit
-        if admit is None:  # it has stopped listening
+        if admit is None:  # the server has stopped listening
             known.connection.abort()
             return
-        self._passed = [one for one in self._passed if one.end is None]
+        self._passed = [connection for connection in self._passed if connection.end is None]
         self._passed.append(known.connection)
         known.connection.move(self._loop.watch)
         self._loop.soon(lambda: admit(known))
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Waits until a quorum has the blobs."""
+        """Replicates a step's blobs, and calls back on the server's loop once a quorum has them."""
         self._leader.spread(step, blobs, lambda: self._loop.soon(told))
 
     def confirm(self, told: Callable[[SeenLog | None], None]) -> None:
-        """Has a quorum say that this coordinator still leads. If it does not, ``told`` is never called."""
+        """Confirms leadership with a quorum, and then calls back. If leadership is lost, it never calls back."""
 
         def answer(index: int) -> None:
             if index:
@@ -197,10 +197,10 @@ class RaftBackend:
         self._leader.loop.soon(lambda: self._leader.read(self._log.term, answer))
 
     def stop_listening(self) -> None:
-        """Takes no more connections."""
+        """Stops handing connections to the server."""
         self._admit = None
 
     def leave(self) -> None:
-        """Breaks off what the coordinator has left open: it may have ended before it took a connection."""
+        """Aborts all connections that were handed over, because the server may have stopped before it took some."""
         for connection in self._passed:
             connection.abort()

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from mrcore.net.greeting import Known
 
 CONFIG = RaftConfig(heartbeat_ns=250_000_000, election_ns=1_000_000_000)
-"""A coordinator whose process dies is noticed at once, so heartbeats are only for machines and networks that die."""
+"""A dead process is detected at once, so heartbeats only have to detect failed machines and networks."""
 COMPACT_BYTES = 16 << 20  # a log larger than this, and than twice the last snapshot, is compacted
 POLL_S = 0.02
 CHANGE_S = 1.0
@@ -112,7 +112,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         self.runner = RaftRunner(self.loop, self.links.me, disk, config, self)
 
     def tell_metrics(self, told: Callable[[str], None]) -> None:
-        """Calls ``told`` with the metrics of the cluster; with none if another one leads. Any thread may call this."""
+        """Passes the cluster's metrics to the callback, or "" on a follower. Safe to call from any thread."""
         told("") if (server := self.server) is None else server.tell_metrics(told)
 
     # ---- Raft actions: see mrcore.distributed.raft.raft_runner.RunnerOwner --------------------------------
@@ -132,8 +132,8 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
                 self._bytes = 0
                 self.loop.soon(self._compact)
         while self._waiting and self._waiting[0].last <= self._applied:
-            one = self._waiting.pop(0)
-            one.told(one.last)
+            proposal = self._waiting.pop(0)
+            proposal.told(proposal.last)
 
     def restore(self, action: Restore) -> None:
         """Installs a snapshot from the leader."""
@@ -155,11 +155,11 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
     def _step_down(self) -> None:
         """Fails pending proposals, and stops the server if there is one."""
-        waiting = self._waiting
+        proposals = self._waiting
         self._waiting = []
         self._takeover = None
-        for one in waiting:
-            one.told(0)
+        for proposal in proposals:
+            proposal.told(0)
         self._files.soon(self._copies.forget)
         if self.server is not None:
             self._note("no longer the leader: another coordinator takes over all jobs")
@@ -191,7 +191,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         def run() -> None:
             try:
                 server = ClusterServer(self._options, backend)
-            except Exception as error:  # also if it has been deposed
+            except Exception as error:  # including the loss of leadership
                 self._note(f"cannot run the cluster: {error}")
                 self.loop.soon(lambda: self._retry_start(term))
             else:
@@ -206,6 +206,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             self._takeover = Takeover(self, term, RETRY_S)
 
     def _open(self, server: ClusterServer, backend: RaftBackend, term: int) -> None:
+        """Hands the pending connections to a new server, or stops it if leadership was lost while it started."""
         self.server = server
         self._backend = backend
         self._busy = None
@@ -241,7 +242,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         return not self._is_over and (node.role, node.term) == (RaftRole.LEADER, term)
 
     def propose(self, term: int, data: Sequence[bytes], told: Callable[[int], None]) -> None:
-        """See :class:`mrcore.distributed.raft.raft_backend.Leader`."""
+        """Appends entries, and calls back with the last index once committed, or with 0 if leadership is lost."""
         index = self.runner.propose(data) if self.leads(term) else 0
         if not index or index <= self._applied:
             told(index)
@@ -249,30 +250,32 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
             self._waiting.append(_Proposal(index, told))
 
     def compact(self, term: int, index: int, data: bytes) -> None:
-        """Replaces the entries up to one by a snapshot."""
+        """Replaces the entries up to ``index`` with a snapshot, if this coordinator still leads in ``term``."""
         if self.leads(term):
             self._snapshot_bytes = len(data)
             self.runner.compact(index, data)
 
     def read(self, term: int, told: Callable[[int], None]) -> None:
-        """Calls ``told`` when a quorum has said that this coordinator leads in a term; with 0 if it does not."""
+        """Calls back with the read index once a quorum confirms leadership in ``term``, or with 0 if it is lost."""
         self.runner.read(lambda index: told(index if self.leads(term) else 0))
 
     def describe(self) -> SeenLog:
         """Returns the status of all replicas."""
         node = self.runner.node
         leader = number_of(self.runner.node.leader)
-        behind = {number_of(name): count for name, count in node.behind().items()}
-        places = self._group.addresses.items()
-        seen = [SeenCoordinator(str(place), number == leader, behind.get(number)) for number, place in places]
-        return SeenLog(node.term, node.commit, tuple(seen))
+        lags = {number_of(name): count for name, count in node.behind().items()}
+        addresses = self._group.addresses.items()
+        coordinators = [
+            SeenCoordinator(str(address), number == leader, lags.get(number)) for number, address in addresses
+        ]
+        return SeenLog(node.term, node.commit, tuple(coordinators))
 
     def spread(self, step: str, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when a quorum has the blobs of a step. Any thread may call this."""
+        """Replicates a step's blobs, and calls back once a quorum has them. Safe to call from any thread."""
         self._files.soon(lambda: self._copies.spread(step, blobs, told))
 
     def fetch(self, blobs: Sequence[TaskBlob], told: Callable[[], None]) -> None:
-        """Calls ``told`` when this coordinator has blobs that others may have."""
+        """Downloads any of the blobs that are missing from the peers, and calls back once all are here."""
         self._files.soon(lambda: self._copies.fetch(blobs, told))
 
     # ---- connections --------------------------------------------------------------------------------------------
@@ -290,8 +293,9 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     def _redirect(self) -> None:
         """Redirects pending connections to the leader, if that is another coordinator."""
         leader = self.runner.node.leader
-        is_here = self.links.is_here(leader)  # not if there is none, if it is this one, or if it has died just now
-        self._pending.redirect(str(self._group.addresses[number_of(leader)]) if is_here else "")
+        # False if there is no leader, if this is the leader, or if the leader has just died.
+        is_reachable = self.links.is_here(leader)
+        self._pending.redirect(str(self._group.addresses[number_of(leader)]) if is_reachable else "")
 
     def _met(self, name: str) -> None:
         self._files.soon(lambda: self._copies.met(name))
@@ -299,12 +303,12 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
     def _bootstrap(self) -> None:
         """Starts voting once the group is bootstrapped, or this coordinator has joined it."""
         if not self.runner.has_begun:
-            why_not = self.links.known.found(self._group.names)
-            if not why_not:
+            reason = self.links.known.found(self._group.names)
+            if not reason:
                 self.runner.begin()
-            elif why_not != self._why_not:
-                self._note(why_not)
-            self._why_not = why_not
+            elif reason != self._why_not:
+                self._note(reason)
+            self._why_not = reason
 
     def _lost(self, name: str) -> None:
         self.runner.suspect(name)
@@ -334,7 +338,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
         if self._backend is not None:
             self._backend.count_voters()
         if self.server is not None and not self.server.is_alive:
-            self.fail(MrcoreError("it could not run the cluster any more"))
+            self.fail(MrcoreError("the leader's cluster server has stopped unexpectedly"))
             return
         if self.server is not None and now_ns >= self._next_change_ns:
             self._next_change_ns = now_ns + int(CHANGE_S * 1e9)
@@ -363,7 +367,7 @@ class RaftCoordinator(ReplicatedCoordinator["RaftDisk"]):
 
 
 def _started(run: Callable[[], None], name: str) -> threading.Thread:
-    """Returns a thread that has started, so that any other thread may join it."""
+    """Starts a daemon thread and then returns it, so that any thread that sees it can join it."""
     thread = threading.Thread(target=run, name=name, daemon=True)
     thread.start()
     return thread

@@ -1,7 +1,7 @@
-"""What one coordinator of a group has promised and learnt: its term, its vote and its part of the log, on its disk.
+"""A Raft node's durable state: its term, its vote and its log.
 
-Each record of the journal is a :class:`Written`, and its snapshot a :class:`Kept`.
-``docs/reference/formats/journal.md`` has the file around them.
+Each journal record is a :class:`Written`, and the journal's snapshot is a :class:`Kept`.
+``docs/reference/formats/journal.md`` describes the file format.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Written(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="raft1"):
-    """The term and the vote, and the entries that take the place of those from ``start`` on; 0: the log stays."""
+    """The term, the vote, and entries that replace the log from index ``start`` on (0 leaves the log unchanged)."""
 
     term: Number
     vote: str
@@ -32,7 +32,7 @@ class Written(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="raft1
 
 
 class Kept(msgspec.Struct, frozen=True, array_like=True, tag="raft1"):
-    """All that counts at a moment."""
+    """The complete durable state of a Raft node."""
 
     snapshot: Snapshot
     term: Number
@@ -45,70 +45,70 @@ _SNAPSHOT = msgspec.msgpack.Decoder(Kept)
 
 
 class RaftDisk:
-    """See the module.
+    """Stores a Raft node's term, vote and log in a journal.
 
     Args:
-        disk: a directory, which belongs to this object from now on.
+        disk: the journal's directory. This object takes ownership of it.
         salt: any number below 2**64 that no journal on this disk had before.
-        first: returns the snapshot with which the group began. It is only asked when this coordinator begins.
+        first: returns the group's initial snapshot. It is called only for a new journal.
 
     Raises:
         MrcoreError: the journal cannot be opened, or another version of mrcore has written it.
     """
 
     def __init__(self, disk: Disk, salt: int, first: Callable[[], Snapshot]) -> None:
-        self._journal, found = open_journal(disk, salt)
+        self._journal, recovery = open_journal(disk, salt)
         try:
-            if (snapshot := found.snapshot) is None:
+            if (snapshot := recovery.snapshot) is None:
                 snapshot = msgspec.msgpack.encode(Kept(first(), 0, "", ()))
                 self._journal.compact(snapshot)
         except BaseException:
             self._journal.abandon()
             raise
         try:
-            kept = _SNAPSHOT.decode(snapshot)
-            self._log = RaftLog(kept.snapshot, kept.entries)
-            self._term = kept.term
-            self._vote = kept.vote
-            for record in found.records:
+            state = _SNAPSHOT.decode(snapshot)
+            self._log = RaftLog(state.snapshot, state.entries)
+            self._term = state.term
+            self._vote = state.vote
+            for record in recovery.records:
                 self._apply(_RECORD.decode(record))
         except msgspec.DecodeError as error:
             self._journal.close()
-            what = f"unknown log record: {shown(self._journal.path)}: {error}"
-            raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
+            problem = f"unknown log record: {shown(self._journal.path)}: {error}"
+            raise CorruptionError(f"{problem}: open it with the mrcore that wrote it, or a newer one") from error
 
     @property
     def state(self) -> Durable:
-        """What a node begins with."""
+        """The durable state, from which a node starts."""
         return Durable(self._log.snapshot, self._term, self._vote, self._entries())
 
     def _entries(self) -> tuple[Entry, ...]:
         return tuple(self._log.entries(self._log.snapshot.index + 1, self._log.last + 1))
 
-    def _apply(self, written: Written) -> None:
-        self._term = written.term
-        self._vote = written.vote
-        if written.start:
-            self._log.put(written.start, written.entries)
+    def _apply(self, record: Written) -> None:
+        self._term = record.term
+        self._vote = record.vote
+        if record.start:
+            self._log.put(record.start, record.entries)
 
     def write(self, writes: Sequence[Write]) -> None:
-        """Returns when all this is durable. Any thread may call this, one at a time.
+        """Applies the writes and blocks until they are durable. Any thread may call this, but not concurrently.
 
         Raises:
-            MrcoreError: the disk has failed. The node must not go on.
+            MrcoreError: the disk has failed, and the node must stop.
         """
         records = list[bytes]()
         for write in writes:
             if write.snapshot is not None:
                 self._log.compact(write.snapshot)
-            written = Written(write.term, write.vote, write.start, write.entries)
-            self._apply(written)
+            record = Written(write.term, write.vote, write.start, write.entries)
+            self._apply(record)
             if write.snapshot is None:
-                records.append(msgspec.msgpack.encode(written))
+                records.append(msgspec.msgpack.encode(record))
             else:
-                kept = Kept(self._log.snapshot, self._term, self._vote, self._entries())
-                self._journal.compact(msgspec.msgpack.encode(kept))
-                records.clear()  # it has them
+                state = Kept(self._log.snapshot, self._term, self._vote, self._entries())
+                self._journal.compact(msgspec.msgpack.encode(state))
+                records.clear()  # the snapshot includes them
         self._journal.append(records)
 
     def close(self) -> None:

@@ -1,6 +1,6 @@
-"""Drives a node of a group on an event loop: it gives the node the time, writes what it wants written, and sends.
+"""Runs a Raft node on an event loop, providing the clock, disk writes and sends.
 
-A thread writes (:mod:`mrcore.net.write_thread`).
+Writes run on a separate thread (:mod:`mrcore.net.write_thread`).
 """
 
 from __future__ import annotations
@@ -29,42 +29,42 @@ if TYPE_CHECKING:
 
 
 class RunnerOwner(Protocol):
-    """Hears what a node does."""
+    """The callbacks through which a Raft node acts."""
 
     def send(self, to: str, message: Message) -> None:
         """Sends a message, or drops it."""
         ...
 
     def commit(self, action: Commit) -> None:
-        """Takes entries that are final."""
+        """Applies committed entries."""
         ...
 
     def restore(self, action: Restore) -> None:
-        """Takes what entries have come to that will not come."""
+        """Installs a snapshot in place of entries that have been compacted away."""
         ...
 
     def change_role(self, action: ReportRole) -> None:
-        """Hears who leads."""
+        """Called when this node's role or the leader changes."""
         ...
 
     def fail(self, error: Exception) -> None:
-        """Hears that the disk has failed. The node does nothing more."""
+        """Called when a disk write has failed. The node stops."""
         ...
 
 
 class RaftRunner:
-    """See the module. All calls are made on the thread of the loop.
+    """Executes the actions of a Raft node. Used only on the event loop thread.
 
     Args:
-        loop: has the thread.
-        me: the name of this node.
-        disk: what it knows; it belongs to this object from now on.
-        config: of the group.
-        owner: see there.
+        loop: the event loop.
+        me: this node's name.
+        disk: the node's durable state. This object takes ownership of it.
+        config: the group's settings.
+        owner: sends messages and applies committed entries.
 
     Attributes:
-        node: for those who want to look at it.
-        has_begun: see :meth:`begin`.
+        node: the protocol state, exposed for inspection.
+        has_begun: whether :meth:`begin` has been called.
     """
 
     def __init__(self, loop: EventLoop, me: str, disk: RaftDisk, config: RaftConfig, owner: RunnerOwner) -> None:
@@ -79,54 +79,54 @@ class RaftRunner:
         self._writes = WriteThread[Write](loop, disk.write, self._written, name="mrcore-disk", stop_on_error=True)
         loop.soon(lambda: loop.add(self))
 
-    # ---- what the owner wants -------------------------------------------------------------------------
+    # ---- calls from the owner -------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Lets the node vote. Before that it neither hears nor says anything."""
+        """Lets the node take part in the group. Until then it ignores messages and sends none."""
         self.has_begun = True
 
     def receive(self, sender: str, message: Message) -> None:
-        """Takes a message of another node."""
+        """Handles a message from another node."""
         if self.has_begun:
             self._do(self.node.receive(sender, message, time.monotonic_ns()))
 
     def suspect(self, name: str) -> None:
-        """Hears that another node has probably died."""
+        """Notifies the node that a peer has probably died."""
         self._do(self.node.suspect(name, time.monotonic_ns()))
 
     def propose(self, data: Sequence[bytes]) -> int:
-        """Appends entries; returns the index of the last one. 0: another node leads."""
+        """Appends entries, and returns the index of the last one, or 0 if this node is not the leader."""
         first, actions = self.node.propose(data, time.monotonic_ns())
         self._do(actions)
         return first and first + len(data) - 1
 
     def change(self, here: Mapping[str, str]) -> None:
-        """Takes the next step towards a group of those who are here.
+        """Proposes the next membership change towards the connected coordinators, if one is needed.
 
         See :mod:`mrcore.distributed.raft.group_changes`.
         """
         if (group := next_group(self.node.log.group, here)) is not None:
-            with contextlib.suppress(UsageError):  # it is too early
+            with contextlib.suppress(UsageError):  # the node cannot accept this change yet
                 self._do(self.node.change(group, time.monotonic_ns())[1])
 
     def read(self, told: Callable[[int], None]) -> None:
-        """Calls ``told`` with the index up to which entries were final now; with 0 if another node leads."""
+        """Confirms leadership, and calls back with the current commit index, or with 0 if another node leads."""
         number = next(self._numbers)
         self._reads[number] = told
         self._do(self.node.read(number, time.monotonic_ns()))
 
     def compact(self, index: int, data: bytes) -> None:
-        """Replaces the entries up to one by what they have come to."""
+        """Replaces the entries up to ``index`` with a snapshot."""
         self._do(self.node.compact(index, data, time.monotonic_ns()))
 
     def close(self) -> None:
-        """Ends the node. What it wanted written is written."""
+        """Stops the node after finishing its pending writes."""
         self._loop.remove(self)
         self._writes.stop(wait=True)
         if not self._has_failed:
             self._disk.close()
 
-    # ---- what the node wants ----------------------------------------------------------------------------
+    # ---- the node's actions ----------------------------------------------------------------------------
 
     def _do(self, actions: Sequence[Action]) -> None:
         if self._has_failed:
@@ -165,10 +165,10 @@ class RaftRunner:
         return None if is_idle else max(0.0, (self.node.due_ns - time.monotonic_ns()) / 1e9)
 
     def work(self, now_ns: int) -> None:
-        """Lets time pass."""
+        """Fires the node's timers if they are due."""
         if self.has_begun and now_ns >= self.node.due_ns:
             self._do(self.node.pass_time(now_ns))
 
     def leave(self, error: BaseException | None) -> None:
-        """Ends the thread that writes."""
+        """Stops the writer thread when the event loop ends."""
         self._writes.stop(wait=False)

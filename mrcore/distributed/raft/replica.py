@@ -1,4 +1,4 @@
-"""What the final entries of a group's log have come to: the state with which the next leader begins."""
+"""The state that a follower builds from committed Raft entries, and starts from if it becomes the leader."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 class Decided(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The data of an entry: records of the leader's scheduler."""
 
-    time_ns: int  # surely no earlier than the time when it was written, in nanoseconds since 1970
+    time_ns: int  # an upper bound on when the entry was written, in nanoseconds since 1970
     records: tuple[bytes, ...]
-    secret: bytes = b""  # of the cluster; it is in the first entry that has records
+    secret: bytes = b""  # the cluster secret; set in the first entry that has records
 
 
 class Image(msgspec.Struct, frozen=True, array_like=True):
@@ -38,16 +38,16 @@ _IMAGE = msgspec.msgpack.Decoder(Image)
 
 
 class Replica:
-    """See the module.
+    """The scheduler's state, as built from a snapshot and the committed entries after it.
 
     Args:
-        data: of a snapshot; empty: nothing has been decided.
-        heard: is told of each record that is applied.
+        data: the snapshot's data, or empty for the initial state.
+        heard: called with each record that is applied.
 
     Attributes:
-        ledger: of the scheduler.
-        secret: from which the keys of jobs are made; empty: there is none yet.
-        time_ns: no entry was written later than this.
+        ledger: the scheduler's ledger.
+        secret: the secret from which job keys are derived, or empty if there is none yet.
+        time_ns: an upper bound on when any applied entry was written.
     """
 
     def __init__(self, data: bytes = b"", heard: Callable[[Record], None] = lambda record: None) -> None:
@@ -57,13 +57,13 @@ class Replica:
         self.secret, self.time_ns = (b"", 0) if image is None else (image.secret, image.time_ns)
 
     def apply(self, entries: Iterable[Entry]) -> None:
-        """Takes final entries, in their order."""
+        """Applies committed entries in order."""
         for entry in entries:
             if entry.kind is Kind.DATA:
-                decided = _DECIDED.decode(entry.data)
-                self.time_ns = max(self.time_ns, decided.time_ns)
-                self.secret = self.secret or decided.secret
-                for data in decided.records:
+                batch = _DECIDED.decode(entry.data)
+                self.time_ns = max(self.time_ns, batch.time_ns)
+                self.secret = self.secret or batch.secret
+                for data in batch.records:
                     record = decode_record(data)
                     self.ledger.apply(record)
                     self._heard(record)

@@ -1,4 +1,4 @@
-"""What a coordinator waits for that has just begun to lead."""
+"""The conditions that a newly elected Raft leader waits for before it serves the cluster."""
 
 from __future__ import annotations
 
@@ -20,20 +20,20 @@ if TYPE_CHECKING:
     from mrcore.distributed.driver.submissions import TaskBlob
     from mrcore.distributed.raft.replica import Replica
 
-_FETCH_S = 1.0  # after this time, all others are asked again
+_FETCH_S = 1.0  # the interval between requests to all peers for missing blobs
 _CLOCK_QUERY = (
     "import ctypes, resource; resource.setrlimit(resource.RLIMIT_CORE, (0, 0)); "
     "ctypes.CDLL(None).adjtimex(ctypes.create_string_buffer(512))"
 )
 FILES_S = 10.0
-"""After this time, a leader begins without files that nobody has. The jobs that need them fail, and say so."""
+"""After this time, a new leader starts without the blobs that no peer has. Jobs that need them fail with an error."""
 
 
 class NewLeader(Protocol):
-    """The coordinator.
+    """The parts of the coordinator that a takeover needs.
 
     Attributes:
-        replica: what the final entries have come to.
+        replica: the state built from the committed entries.
     """
 
     replica: Replica | None
@@ -43,15 +43,15 @@ class NewLeader(Protocol):
 
 
 class Takeover:
-    """What a new leader waits for before it runs the cluster.
+    """Tracks whether a new leader is ready to run the cluster.
 
-    It must know all that was final; all that it will show must surely be over by any other clock (*commit wait*, see
-    :mod:`mrcore.cluster.clocks.interval`); and it must have the files of the jobs that run.
+    It must have applied all committed entries, and have the blobs of the running jobs. The timestamps of those entries
+    must also be in the past on every clock (*commit wait*, see :mod:`mrcore.cluster.clocks.interval`).
 
     Args:
-        coordinator: see there.
-        term: in which it leads.
-        pause_s: how long to wait first.
+        coordinator: the new leader.
+        term: the term in which it leads.
+        pause_s: an initial delay.
     """
 
     def __init__(self, coordinator: NewLeader, term: int, pause_s: float = 0.0) -> None:
@@ -65,7 +65,7 @@ class Takeover:
         self._is_asked = False
 
     def is_over(self, applied: int) -> bool:
-        """Whether the coordinator can begin. It must be asked again and again."""
+        """Advances the takeover, and returns whether it is complete. The caller polls with its last applied index."""
         if (waited_s := time.monotonic() - self._begin) < 0:
             return False
         if not self._is_asked:
@@ -76,16 +76,17 @@ class Takeover:
             return False
         if not self._has_files and time.monotonic() >= self._next_fetch:
             self._next_fetch = time.monotonic() + _FETCH_S
-            wanted = [
+            blobs = [
                 blob
                 for job in replica.ledger.jobs.values()
                 if not job.outcome
                 for blob in blobs_of(decode_payload(job.payload))
             ]
-            self._coordinator.fetch(wanted, self._arrive)
+            self._coordinator.fetch(blobs, self._arrive)
         if not self._has_files and waited_s < FILES_S:
             return False
-        # Who has written the last entry may have been wrong by as much, and this clock, too: in both directions.
+        # Wait at most four times the uncertainty: the last writer's clock and this one may each be off in either
+        # direction.
         return self._clock.is_over(replica.time_ns, time.time_ns()) or waited_s * 1e9 > 4 * self._clock.uncertainty_ns
 
     def _hear(self, index: int) -> None:
@@ -96,19 +97,18 @@ class Takeover:
 
 
 def uncertainty() -> IntervalClock:
-    """Returns by how much this machine's clock may be wrong.
+    """Returns a clock whose uncertainty is the error bound of this machine's clock.
 
-    If the system does not say, that is half of what clocks may differ in a cluster, see
-    :mod:`mrcore.cluster.clocks.hybrid`.
+    If the kernel reports no bound, it is half of the skew allowed in a cluster (:mod:`mrcore.cluster.clocks.hybrid`).
     """
-    most_ns = AHEAD_MAX_MS * 500_000
+    max_error_ns = AHEAD_MAX_MS * 500_000
     if not survives_clock_query():
-        return IntervalClock(most_ns)
+        return IntervalClock(max_error_ns)
     try:
         clock = kernel_clock()
     except OSError:
-        return IntervalClock(most_ns)
-    return IntervalClock(min(max(clock.error_ns, 1000), most_ns) if clock.is_synchronised else most_ns)
+        return IntervalClock(max_error_ns)
+    return IntervalClock(min(max(clock.error_ns, 1000), max_error_ns) if clock.is_synchronised else max_error_ns)
 
 
 @functools.cache

@@ -1,7 +1,7 @@
-"""Notes what an attempt waits for on the machine of a worker, and adds that to the report of its process.
+"""Records how long an attempt waits for its inputs on a worker, and adds that to the attempt's report.
 
-All times count from the moment at which the worker was told to start the attempt. So the driver can put them below the
-attempt's span, whatever the clock of this machine says.
+All times are relative to when the worker received the order to start the attempt. The driver can therefore nest them
+under the attempt's span regardless of clock skew.
 """
 
 from __future__ import annotations
@@ -23,58 +23,62 @@ M = TypeVar("M", bound=AttemptFinished | AttemptFailed)
 
 
 class AttemptTimes:
-    """The times of one attempt, which begins when this object is made.
+    """The input timings of one attempt, measured from this object's creation.
 
     Attributes:
-        fetched_bytes: of outputs that have come over the network for it.
+        fetched_bytes: the total size of the outputs fetched over the network for the attempt.
     """
 
     def __init__(self) -> None:
         self._began_ns = time.monotonic_ns()
         self._staged_ns = 0
         self.fetched_bytes = 0
-        self._wanted: dict[str, int] = {}  # by task, since when its output is being fetched
-        self._fetches: dict[str, tuple[str, int, int, int, bool, str]] = {}  # by holder
+        self._wanted: dict[str, int] = {}  # when the fetch of each task's output started
+        # By holder: (holder, first start, last end, bytes, whether hedged, error).
+        self._fetches: dict[str, tuple[str, int, int, int, bool, str]] = {}
 
     def stage(self) -> None:
-        """Notes that a file of the driver is here."""
+        """Records that one of the driver's files has arrived."""
         self._staged_ns = self._now_ns()
 
     def want(self, task: str) -> None:
-        """Notes that the output of a task is fetched from now on."""
+        """Records that the fetch of a task's output has started."""
         self._wanted.setdefault(task, self._now_ns())
 
-    def get(self, task: str, news: Fetched) -> None:
-        """Notes that the output of a task has come."""
-        self._add(task, news.holder, news.size, "", is_hedged=news.is_hedged)
+    def get(self, task: str, event: Fetched) -> None:
+        """Records that a task's output has arrived."""
+        self._add(task, event.holder, event.size, "", is_hedged=event.is_hedged)
 
-    def miss(self, task: str, news: ReportLost) -> None:
-        """Notes that a holder does not give the output of a task."""
-        self._add(task, news.holder, 0, news.reason.value, is_hedged=False)
+    def miss(self, task: str, event: ReportLost) -> None:
+        """Records that a holder failed to serve a task's output."""
+        self._add(task, event.holder, 0, event.reason.value, is_hedged=False)
 
     def _add(self, task: str, holder: str, size: int, error: str, *, is_hedged: bool) -> None:
+        """Adds a finished fetch to the summary for its holder."""
         now_ns = self._now_ns()
         start_ns = self._wanted.pop(task, now_ns)
-        _, first_ns, _, before, was_hedged, earlier = self._fetches.get(holder, ("", start_ns, 0, 0, False, ""))
+        _, first_ns, _, previous_bytes, was_hedged, previous_error = self._fetches.get(
+            holder, ("", start_ns, 0, 0, False, "")
+        )
         self._fetches[holder] = (
             holder,
             min(first_ns, start_ns),
             now_ns,
-            before + size,
+            previous_bytes + size,
             was_hedged or is_hedged,
-            error or earlier,
+            error or previous_error,
         )
 
     def added_to(self, report: M) -> M:
-        """Returns the report of the attempt, which has just ended, with all its times.
+        """Returns the report of the attempt, which has just ended, with the input timings added.
 
-        The process has counted from a later moment, and its last span has ended just now. Of too many holders, those
-        are named that failed or ended last, because the attempt has waited for them.
+        The task process started its clock later, so its spans are shifted to end now. If there are too many holders,
+        the report keeps those that failed or finished last, because the attempt waited for them.
         """
         shift_ns = max(0, self._now_ns() - max([end for _, _, end in report.spans], default=0))
         spans = [("stage_input", 0, self._staged_ns)] if self._staged_ns else []
         spans += [(name, min(start, end) + shift_ns, end + shift_ns) for name, start, end in report.spans]
-        fetches = sorted(self._fetches.values(), key=lambda one: (bool(one[5]), one[2]))[-FETCHES_MAX:]
+        fetches = sorted(self._fetches.values(), key=lambda fetch: (bool(fetch[5]), fetch[2]))[-FETCHES_MAX:]
         return msgspec.structs.replace(
             report, spans=tuple(spans[:SPANS_MAX]), fetches=tuple(fetches), fetched_bytes=self.fetched_bytes
         )

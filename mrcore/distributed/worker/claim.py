@@ -1,6 +1,6 @@
-"""A worker's folder belongs to one process at a time. The file of its lock has the worker's name.
+"""Locks a worker's directory for one process at a time. The lock file contains the worker's name.
 
-While it belongs to this process, so does the file by which the stamps of a later one go on.
+The lock also covers the clock file, which keeps timestamps increasing across restarts.
 """
 
 from __future__ import annotations
@@ -21,31 +21,31 @@ if TYPE_CHECKING:
 
 
 class Claim(NamedTuple):
-    """A worker's folder that belongs to this process until :meth:`leave`."""
+    """A worker's directory, locked by this process until :meth:`leave`."""
 
     lock: int
-    name: str  # of the worker
+    name: str  # the worker's name
     clock_file: ClockFile
 
     def leave(self) -> None:
-        """Leaves the folder to another process."""
+        """Unlocks the directory, so that another process can use it."""
         process_clock().release(self.clock_file)
         os.close(self.lock)
 
 
 def claim(folder: bytes, note: Callable[[str], None]) -> Claim:
-    """Locks a worker's folder, and makes it first if it is not there.
+    """Locks a worker's directory, creating it and naming the worker on first use. Returns the claim.
 
     Args:
-        note: takes lines for the log.
+        note: writes a line to the log.
 
     Raises:
-        UsageError: another worker has it.
+        UsageError: another worker is using the directory.
     """
     lock = lock_folder(folder)
     if lock is None:
-        how = "give each worker its own with --dir"
-        raise UsageError(f"another worker is using the folder {shown(folder)}: {how}")
+        remedy = "give each worker its own with --dir"
+        raise UsageError(f"another worker is using the directory {shown(folder)}: {remedy}")
     name = os.read(lock, 128).decode()
     if not name:
         name = f"{_short_host_name()}-{os.urandom(6).hex()}"
@@ -55,23 +55,26 @@ def claim(folder: bytes, note: Callable[[str], None]) -> Claim:
 
 
 def default_folder(note: Callable[[str], None]) -> bytes:
-    """Returns the folder of a worker without ``--dir``. It is named after the host, since nodes often share a home.
+    """Returns the default for ``--dir``. It includes the host name, since nodes often share a home directory.
 
-    Up to 0.10.0, all hosts had the same default. The host whose worker made that folder keeps it.
+    Up to 0.10.0, all hosts had the same default. The host whose worker created that directory keeps using it.
     """
     state = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
-    common = os.path.join(state, "mrcore", "worker")
-    own = f"{common}-{re.sub('[^A-Za-z0-9.]+', '-', socket.gethostname())}"
+    legacy_path = os.path.join(state, "mrcore", "worker")
+    host_path = f"{legacy_path}-{re.sub('[^A-Za-z0-9.]+', '-', socket.gethostname())}"
     try:
-        with open(os.path.join(common, "lock"), encoding="utf-8", errors="replace") as file:
+        with open(os.path.join(legacy_path, "lock"), encoding="utf-8", errors="replace") as file:
             owner = file.read(128).rpartition("-")[0]
     except OSError:
-        return os.fsencode(own)
+        return os.fsencode(host_path)
     if owner == _short_host_name():
-        return os.fsencode(common)
-    if owner and not os.path.lexists(own):
-        note(f"not using {shown(common)}, which a worker on {owner} made: if that is this machine, name it with --dir")
-    return os.fsencode(own)
+        return os.fsencode(legacy_path)
+    if owner and not os.path.lexists(host_path):
+        note(
+            f"not using {shown(legacy_path)}, which a worker on {owner} made: if that is this machine, name it with "
+            "--dir"
+        )
+    return os.fsencode(host_path)
 
 
 def _short_host_name() -> str:

@@ -74,7 +74,7 @@ class LinkOwner(Protocol):
         ...
 
     def lose_lease(self) -> None:
-        """Aborts all attempts, because the coordinator has written them off."""
+        """Aborts all attempts, because the coordinator considers them lost."""
         ...
 
     def link_changed(self, text: str, error: MrcoreError | None) -> None:
@@ -91,7 +91,7 @@ class CoordinatorLink(ReconnectingConnection):
         note: logs a warning if the clock skew is too large.
 
     Attributes:
-        public_host: the address of this machine that the coordinator wants in the place of a loopback one, if any.
+        public_host: the address that the coordinator asked this worker to advertise instead of loopback, if any.
     """
 
     def __init__(
@@ -161,13 +161,16 @@ class CoordinatorLink(ReconnectingConnection):
                 self._owner.link_changed(f"cannot send {type(message).__name__} to the coordinator: {error}", error)
 
     def _register(self) -> None:
+        """Sends the registration. While the lease is valid, it lists the running and unacknowledged attempts."""
         now_ns = time.monotonic_ns()
         facts = self._facts
         running: list[RunningAttempt] = []
         if self._lease.ends_ns > now_ns:
-            known = {one.attempt: one for one in self._running()}
-            known |= {attempt: RunningAttempt(attempt, 0) for attempt in self._lease.unheard() if attempt not in known}
-            running = list(known.values())
+            attempts = {progress.attempt: progress for progress in self._running()}
+            attempts |= {
+                attempt: RunningAttempt(attempt, 0) for attempt in self._lease.unheard() if attempt not in attempts
+            }
+            running = list(attempts.values())
         self._lease.register(now_ns)
         self._send(
             wire.Register(
@@ -197,17 +200,17 @@ class CoordinatorLink(ReconnectingConnection):
         match message:
             case wire.Registered():
                 self._heartbeat_s = message.heartbeat_ns / 1e9
-                again = self._lease.grant(message)
+                unacknowledged = self._lease.grant(message)
                 pending = self._pending
                 self._pending = []
                 self._is_registered = True
                 self._next_beat = time.monotonic() + self._heartbeat_s
                 if self._drain is not None:  # before the results, which free slots
                     self.say(self._drain)
-                for one, stamp in pending:  # first, because messages about finished attempts are ignored
-                    self._send(one, stamp)
-                for end in again:
-                    self._send(end)
+                for queued, stamp in pending:  # first, because messages about finished attempts are ignored
+                    self._send(queued, stamp)
+                for report in unacknowledged:
+                    self._send(report)
             case wire.Heard():
                 self._lease.hear(message)
             case wire.LeaseLost():
@@ -275,7 +278,7 @@ class CoordinatorLink(ReconnectingConnection):
             due.append(self._next_beat)
         if self._lease.ends_ns:
             due.append(self._lease.ends_ns / 1e9)
-        waits = [one - now for one in due]
+        waits = [deadline - now for deadline in due]
         if (dials_s := self._redialler.timeout_s) is not None:
             waits.append(dials_s)
         return max(0.0, min(waits)) if waits else None
@@ -284,7 +287,7 @@ class CoordinatorLink(ReconnectingConnection):
         """Expires the lease, sends a heartbeat, reconnects, and checks the clock skew."""
         if self._lease.ends_ns and now_ns >= self._lease.ends_ns:
             self._lose_lease("the coordinator did not answer within the lease")
-            self._disconnect("it does not answer")
+            self._disconnect("the coordinator does not answer")
         if self._is_registered and time.monotonic() >= self._next_beat:
             self._beat()
         super().work(now_ns)
@@ -301,19 +304,19 @@ def link_to(
     """Returns a factory of links from a worker to a remote coordinator.
 
     Args:
-        addresses: of the coordinators, tried in order.
-        tokens: has a worker token.
+        addresses: the coordinators' addresses, which are tried in order.
+        tokens: supplies a worker token.
         pin: the certificate that the coordinator must present; None accepts any, and relies on the token handshake.
         note: writes a log line.
     """
 
     def make(loop: EventLoop, facts: Facts, owner: LinkOwner) -> CoordinatorLink:
-        me = Role.WORKER, facts.name
+        identity = Role.WORKER, facts.name
         return CoordinatorLink(
             loop,
             facts,
             owner,
-            lambda connected, fail: Redialler(loop, addresses, me, tokens, connected, fail, pin),
+            lambda connected, fail: Redialler(loop, addresses, identity, tokens, connected, fail, pin),
             note,
         )
 
