@@ -1,8 +1,9 @@
-"""Stands in for the coordinator toward the processes on this machine that run the attempts of one job.
+"""Acts as the coordinator for the local processes that run one job's attempts.
 
-They speak the same protocol as the workers of a job on a single machine, so they need not know where its coordinator
-is. There is no scheduler here: the coordinator has decided what runs on this machine, and each process gets one attempt
-after the other. :class:`mrcore.executors.local.local_supply.LocalSupply` starts the processes and watches them.
+These processes use the same protocol as the workers of a single-machine job, so they need not know where the real
+coordinator is. There is no scheduler here: the coordinator has already decided what runs on this machine, and each
+process gets one attempt at a time. :class:`mrcore.executors.local.local_supply.LocalSupply` starts and monitors the
+processes.
 """
 
 from __future__ import annotations
@@ -29,35 +30,35 @@ if TYPE_CHECKING:
     from mrcore.executors.coordinator.session import Connection
 
 GENERATION = 1
-"""Each process registers once. The generations of the coordinator are the business of the connection to it."""
+"""The fixed generation of local processes, which register only once. The coordinator link sets the real one."""
 _LEASE_NS = 10_000_000_000
 _HEARTBEAT_NS = 500_000_000
 _STOPPED_NS = 15_000_000_000
-"""How long a process may be stopped. If all of this machine stands still, the worker's own lease ends before that."""
+"""How long a process may be suspended. If the whole machine stalls, the worker's own lease expires first."""
 
 
 class ProxyOwner(Protocol):
-    """Runs the attempts of a job here."""
+    """The callbacks through which the proxy reports on a job's local processes."""
 
     def began(self, worker: str, attempt: AttemptId) -> None:
-        """A process was told to run an attempt."""
+        """Called when an attempt is assigned to a process."""
         ...
 
     def heard(self, worker: str, message: wire.FromWorker) -> None:
-        """A process has said something."""
+        """Called with each message from a process."""
         ...
 
     def broke_off(self, worker: str) -> None:
-        """A process breaks the protocol: code in it has used our connection."""
+        """Called when a process's connection fails or violates the protocol, as when user code writes to it."""
         ...
 
 
 class CoordinatorProxy:
-    """Stands in for the coordinator; the methods are those that a supply calls of a coordinator.
+    """Assigns attempts to local processes, and implements the coordinator methods that a local supply calls.
 
     Args:
-        token: the secret of these processes.
-        owner: is told what they do.
+        token: the secret with which the processes authenticate.
+        owner: is notified of their activity.
     """
 
     def __init__(self, token: bytes, owner: ProxyOwner) -> None:
@@ -66,7 +67,7 @@ class CoordinatorProxy:
         self._waiting: collections.deque[wire.StartAttempt] = collections.deque()
         self._free: dict[str, Session] = {}
         self._busy: dict[AttemptId, Session] = {}
-        self._heard_ns: dict[str, int] = {}  # when a process last spoke, or was known to work
+        self._heard_ns: dict[str, int] = {}  # when each process last sent a message or was seen working
 
     @property
     def waiting(self) -> int:
@@ -74,20 +75,21 @@ class CoordinatorProxy:
         return len(self._waiting)
 
     def start(self, start: wire.StartAttempt) -> None:
-        """Gives an attempt to the next process that is free."""
+        """Queues an attempt for the next free process."""
         self._waiting.append(msgspec.structs.replace(start, generation=GENERATION))
         self._give()
 
     def cancel(self, message: wire.CancelAttempt) -> bool:
-        """Tells the process of an attempt to stop it. Returns False if no process has got the attempt yet."""
+        """Asks an attempt's process to stop it. If it has no process yet, dequeues it and returns False."""
         session = self._busy.get(message.attempt)
         if session is not None:
             self._send(session, msgspec.structs.replace(message, generation=GENERATION))
             return True
-        self._waiting = collections.deque(one for one in self._waiting if one.attempt != message.attempt)
+        self._waiting = collections.deque(start for start in self._waiting if start.attempt != message.attempt)
         return False
 
     def _give(self) -> None:
+        """Sends queued attempts to free processes."""
         while self._waiting and self._free:
             worker, session = self._free.popitem()
             start = self._waiting.popleft()
@@ -98,20 +100,20 @@ class CoordinatorProxy:
     def _send(self, session: Session, message: wire.FromCoordinator) -> None:
         try:
             session.send([message])
-        except OSError:  # its end is noticed, and its attempt is over then
+        except OSError:  # the attempt fails once the process's exit is detected
             self._owner.broke_off(session.worker)
 
-    # ---- what a supply calls ------------------------------------------------------------------
+    # ---- calls from the supply ------------------------------------------------------------------
 
     def accept(self, connection: Connection, now_ns: int) -> Session:
-        """Takes the connection of a process."""
+        """Starts the handshake on a new connection from a process, and returns its session."""
         nonce = os.urandom(NONCE_BYTES)
         handshake = Handshake(Role.COORDINATOR, "worker", self._token, nonce, now_ns + TIMEOUT_NS)
         handshake.handle_start(now_ns)
         return Session(connection, process_clock(), handshake)
 
     def receive(self, session: Session, data: bytes, now_ns: int) -> None:
-        """Takes bytes of a process."""
+        """Decodes bytes from a process, and handles each complete message."""
         try:
             for message in session.receive(data, now_ns) if session.open else ():
                 self._take(session, message)
@@ -119,6 +121,7 @@ class CoordinatorProxy:
             self._owner.broke_off(session.worker)
 
     def _take(self, session: Session, message: wire.FromWorker) -> None:
+        """Forwards a message to the owner, and marks the process as free after it registers or ends an attempt."""
         self._heard_ns[session.worker] = time.monotonic_ns()
         if isinstance(message, wire.Register):
             session.generation = GENERATION
@@ -131,7 +134,7 @@ class CoordinatorProxy:
         self._give()
 
     def close(self, session: Session, now_ns: int) -> None:
-        """Ends the connection of a process. A second call does nothing."""
+        """Closes the connection of a process. A second call does nothing."""
         if session.open:
             session.open = False
             session.connection.close()
@@ -140,14 +143,14 @@ class CoordinatorProxy:
             self._busy = {attempt: busy for attempt, busy in self._busy.items() if busy is not session}
 
     def process_ended(self, session: Session, text: str, record: bytes, now_ns: int) -> None:
-        """Ends the connection of a dead process. The supply tells its owner what it ran."""
+        """Closes the connection of a dead process. The supply itself reports the attempts that it was running."""
         self.close(session, now_ns)
 
     def keep_alive(self, session: Session, running: Sequence[AttemptId], now_ns: int) -> None:
-        """Notes that a silent process works, because the system says so."""
+        """Records that a silent process is alive, because the operating system shows it working."""
         self._heard_ns[session.worker] = now_ns
 
     def is_lost(self, worker: str) -> bool:
-        """Whether a process has been stopped for so long that it has to be killed."""
+        """Returns whether a process has been suspended for so long that it must be killed."""
         now_ns = time.monotonic_ns()
         return now_ns - self._heard_ns.get(worker, now_ns) > _STOPPED_NS

@@ -1,8 +1,8 @@
-"""Copies of other workers' outputs, which this worker gives to others like its own.
+"""Replicas of other workers' outputs, which this worker serves like its own.
 
-The coordinator asks for them. Nobody waits for a copy, so what does not work is left alone: one that cannot be fetched
-is not made, and neither is one that would fill the disk. Files come into a folder of their own first, because attempts
-may fetch the same file at the same time.
+The coordinator requests them. Nothing waits for a replica, so replication is best effort: an output is skipped if it
+cannot be fetched or would fill the disk. Files are downloaded into a separate directory first, because an attempt may
+be fetching the same file at the same time.
 """
 
 from __future__ import annotations
@@ -27,19 +27,19 @@ if TYPE_CHECKING:
     from mrcore.wire import cluster_messages as wire
 
 FREE_BYTES = 1 << 30
-"""Copies leave so much free on the disk, or a quarter of a small one. Of the worker's budget, they leave half."""
+"""The disk space that replicas leave free, or a quarter of a small disk. They also leave half of the disk budget."""
 _SHARES = 8
-"""Copies get an eighth of the bytes that one fetcher may have in flight: attempts wait for what they fetch."""
+"""Replication gets an eighth of a fetcher's in-flight bytes, to give priority to the fetches of attempts."""
 
 
 class OutputCopies:
-    """See the module. All calls are made on the thread of the loop.
+    """Fetches and stores replicas of task outputs. Used only on the event loop thread.
 
     Args:
-        folder: files come here first; what an earlier process has left there is removed.
-        place: what all jobs on this machine share.
-        folder_of: returns the folder of the job that a step belongs to.
-        hold: takes files that are there, under their names.
+        folder: the download directory. Any files left there by an earlier process are deleted.
+        place: the resources that all jobs on this worker share.
+        folder_of: returns the directory of a step's job.
+        hold: called with each replica once it is in place.
     """
 
     def __init__(
@@ -50,22 +50,22 @@ class OutputCopies:
         self._folder_of = folder_of
         self._hold = hold
         self._fetchers: dict[str, Fetcher] = {}  # by step
-        self._coming: dict[str, set[str]] = {}  # by step, names of files
-        self._idle: set[str] = set()  # steps of which nothing was coming at the last look
+        self._coming: dict[str, set[str]] = {}  # the names of the files being fetched, by step
+        self._idle: set[str] = set()  # steps that had no fetches at the last check
         remove_tree(folder, ignore_errors=True)
         os.mkdir(folder, 0o700)
 
     def make(self, message: wire.CopyOutput) -> None:
-        """Fetches an output if there is room for it."""
+        """Starts fetching a replica of an output, unless it is already here or there is too little free space."""
         file = message.file
         step = message.key.job
-        places = places_of(file)
-        if not places or not self._has_room(file.size_bytes) or os.path.lexists(self._path(step, file.name)):
+        sources = places_of(file)
+        if not sources or not self._has_room(file.size_bytes) or os.path.lexists(self._path(step, file.name)):
             return
         if step not in self._fetchers:
 
-            def tell(news: Fetched | ReportLost | MrcoreError) -> None:
-                self._place.loop.soon(lambda: self._hear(step, news))
+            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+                self._place.loop.soon(lambda: self._hear(step, event))
 
             self._fetchers[step] = Fetcher(
                 self._folder,
@@ -81,20 +81,20 @@ class OutputCopies:
         self._fetchers[step].add([input_of(file, WHOLE)])
 
     def rest(self) -> None:
-        """Ends the connections for steps of which nothing is coming. It may be called several times a second."""
+        """Closes the fetchers that were idle in two consecutive calls. It may be called several times a second."""
         idle = {step for step in self._fetchers if not self._coming[step]}
         for step in sorted(idle & self._idle):
             self.forget(step)
         self._idle = idle
 
     def forget(self, step: str) -> None:
-        """Makes no more copies of a step's outputs. Those that are there are in the folder of its job."""
+        """Stops replicating a step's outputs. Finished replicas remain in the job's directory."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
             del self._coming[step]
             fetcher.cancel()
 
     def close(self) -> None:
-        """Fetches nothing any more. Copies that are there stay."""
+        """Cancels all fetches. Finished replicas are kept."""
         for step in list(self._fetchers):
             self.forget(step)
 
@@ -108,17 +108,18 @@ class OutputCopies:
         usage = shutil.disk_usage(self._folder)
         return usage.free - size >= min(FREE_BYTES, usage.total // 4)
 
-    def _hear(self, step: str, news: Fetched | ReportLost | MrcoreError) -> None:
+    def _hear(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
+        """Moves a fetched replica into its job's directory, or stops replicating the step after a local error."""
         fetcher = self._fetchers.get(step)
         if fetcher is None:
-            return  # it was forgotten, and so was the file
-        if isinstance(news, Fetched | ReportLost):
-            self._coming[step].discard(news.input.name)
+            return  # the step was dropped, together with the file
+        if isinstance(event, Fetched | ReportLost):
+            self._coming[step].discard(event.input.name)
         else:  # the disk is full, for example
             self.forget(step)
-        if isinstance(news, Fetched):
-            path = self._path(step, news.input.name)
-            fetcher.forget([news])
-            with contextlib.suppress(OSError):  # somebody has removed one of the folders
-                os.rename(news.path, path)
-                self._hold(HeldFile(news.input.name, news.size, news.input.check))
+        if isinstance(event, Fetched):
+            path = self._path(step, event.input.name)
+            fetcher.forget([event])
+            with contextlib.suppress(OSError):  # one of the directories was deleted
+                os.rename(event.path, path)
+                self._hold(HeldFile(event.input.name, event.size, event.input.check))

@@ -1,4 +1,4 @@
-"""Which outputs a worker holds for others, by the driver's job, and which of them its coordinator has not heard of."""
+"""Tracks the outputs that a worker holds, and which of them it has not yet reported to the coordinator."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 
 class HeldOutputs:
-    """See the module. It opens no file.
+    """An in-memory index of a worker's outputs, by job. It does no file I/O.
 
     Args:
-        locations: tell other members the same; None: there are none to be told.
+        locations: publishes the outputs in the ring, or None if the worker is not in the gossip membership.
     """
 
     def __init__(self, locations: Locations | None = None) -> None:
@@ -24,14 +24,14 @@ class HeldOutputs:
         self._untold: list[HeldFile] = []
 
     def add(self, file: HeldFile) -> None:
-        """Adds an output that is there now."""
+        """Records a new output, and queues it for the next heartbeat."""
         self._by_job.setdefault(_job_of(file.name), {})[file.name] = file
         self._untold.append(file)
         if self._locations is not None:
             self._locations.add(file)
 
     def drop(self, name: str) -> None:
-        """Notes that one is gone; if it was never there, this does nothing."""
+        """Removes an output from the index, if it is there."""
         if self._locations is not None:
             self._locations.drop(name)
         job = _job_of(name)
@@ -41,33 +41,33 @@ class HeldOutputs:
             self._by_job.pop(job, None)
 
     def forget(self, step: str) -> None:
-        """Notes that all of a step are gone."""
+        """Removes all outputs of a step from the index."""
         if self._locations is not None:
             self._locations.forget(step)
         job = job_of_step(step)
-        start = f"{step}."
-        left = {name: file for name, file in self._by_job.pop(job, {}).items() if not name.startswith(start)}
-        if left:
-            self._by_job[job] = left
+        prefix = f"{step}."
+        remaining = {name: file for name, file in self._by_job.pop(job, {}).items() if not name.startswith(prefix)}
+        if remaining:
+            self._by_job[job] = remaining
 
     def has(self, job: str) -> bool:
-        """Whether there are some of a driver's job."""
+        """Returns whether the worker holds any outputs of a job."""
         return job in self._by_job
 
     def __bool__(self) -> bool:
         return bool(self._by_job)
 
     def untold(self, *, anew: bool) -> tuple[HeldFile, ...]:
-        """Returns some that the coordinator does not know, and takes it that it will hear of them.
+        """Returns the next batch of outputs to report to the coordinator, and marks them as reported.
 
         Args:
-            anew: it knows none, because a new generation of this worker begins.
+            anew: start again with all outputs, because the worker has registered under a new generation.
         """
         if anew:
             self._untold = [file for files in self._by_job.values() for file in files.values()]
-        some = self._untold[:FILES_MAX]
+        batch = self._untold[:FILES_MAX]
         self._untold = self._untold[FILES_MAX:]
-        return tuple(some)
+        return tuple(batch)
 
 
 def _job_of(output: str) -> str:

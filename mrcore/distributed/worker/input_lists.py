@@ -1,7 +1,7 @@
-"""Answers a driver that asks for input files on the disk of this machine, and gives these files to others.
+"""Lists input files on this machine's disk for drivers, and serves those files to other workers.
 
-A list outlives the process as a file in the worker's folder, because a job may go on for days after its driver has
-planned it. The name of a list says what is on it, so whoever asks for the same unchanged files gets the same list.
+Each list is saved in the worker's directory and survives a restart, because a job may run for days after it was
+planned. A list is named by a hash of its contents, so requests for the same unchanged files get the same list.
 """
 
 from __future__ import annotations
@@ -34,18 +34,18 @@ if TYPE_CHECKING:
 
 KEPT_S = 7 * 86400
 """How long a list is kept after a driver has asked for it."""
-QUESTIONS_MAX = 16  # answered at a time: to list a large folder can take minutes
-WAITING_MAX = 200  # that have no answer yet: each has a thread
+QUESTIONS_MAX = 16  # concurrent listings; a large directory can take minutes
+WAITING_MAX = 200  # unanswered requests, each of which has a thread
 
 
 class InputLists:
-    """See the module.
+    """Answers file listing requests, and registers the listed files with the data port.
 
     Args:
-        folder: for the lists; made if it is not there.
-        addresses: of the data port.
-        server: answers there.
-        say: takes answers for drivers. Any thread may call it.
+        folder: the directory for saved lists, which is created if necessary.
+        addresses: the addresses of the data port.
+        server: the server on that port.
+        say: sends a reply towards the driver. It must be thread-safe.
     """
 
     def __init__(
@@ -62,19 +62,19 @@ class InputLists:
             self._serve_again(os.path.join(folder, name))
 
     def _serve_again(self, path: bytes) -> None:
-        """Serves a list of an earlier process, unless it is old."""
+        """Serves a list that an earlier process saved, or deletes it if it is expired or corrupt."""
         if time.time() - os.stat(path).st_mtime < KEPT_S:
             with contextlib.suppress(CorruptionError, InputError, msgspec.DecodeError):
                 if (data := read_sealed(path)) is not None:
-                    found = msgspec.msgpack.decode(data, type=InputList)
-                    self._server.serve_inputs(found.name, found.key, found.files)
+                    listing = msgspec.msgpack.decode(data, type=InputList)
+                    self._server.serve_inputs(listing.name, listing.key, listing.files)
                     return
         os.unlink(path)
 
     def find(self, question: FindInputs) -> None:
-        """Answers a question, in a thread of its own."""
+        """Answers a listing request on a new thread, or rejects it if too many are pending."""
         if self._waiting.acquire(blocking=False):
-            with contextlib.suppress(RuntimeError):  # the system has no thread for it
+            with contextlib.suppress(RuntimeError):  # the system cannot start another thread
                 threading.Thread(target=self._answer, args=(question,), name="find-inputs", daemon=True).start()
                 return
             self._waiting.release()
@@ -83,42 +83,49 @@ class InputLists:
     def _answer(self, question: FindInputs) -> None:
         try:
             with self._room:
-                found = msgspec.msgpack.encode(self._list(question.path, is_raw=question.is_raw))
-            if len(found) > LIST_BYTES_MAX:
-                raise InputError(f"too many files: {shown(question.path)}: name a subset, such as its subfolders")
-            self._say(InputsFound(question.number, found))
+                encoded = msgspec.msgpack.encode(self._list(question.path, is_raw=question.is_raw))
+            if len(encoded) > LIST_BYTES_MAX:
+                raise InputError(f"too many files: {shown(question.path)}: name a subset, such as its subdirectories")
+            self._say(InputsFound(question.number, encoded))
         except (MrcoreError, OSError) as error:
             self._say(InputsFound(question.number, b"", clipped(str(error), TEXT_MAX)))
         finally:
             self._waiting.release()
 
     def _list(self, path: bytes, *, is_raw: bool) -> InputList:
+        """Lists the files at a path, saves the list, starts serving its files, and returns it."""
         if not path.startswith(b"/"):
             raise InputError(f"not an absolute path: {shown(path)}: write the full path")
         files = []
-        for one in find_inputs([path], raw=True):
-            if one.state is None:
-                raise InputError(f"cannot read: {shown(one.path)}: a pipe on another machine: save it as a file first")
-            files.append(ListedFile(one.path, one.state, "" if is_raw else packing_for_others(one)))
+        for file in find_inputs([path], raw=True):
+            if file.state is None:
+                raise InputError(f"cannot read: {shown(file.path)}: a pipe on another machine: save it as a file first")
+            files.append(ListedFile(file.path, file.state, "" if is_raw else packing_for_others(file)))
         files = _as_logs(files)
         name = f"input-{hashlib.sha256(msgspec.msgpack.encode(files)).hexdigest()[:32]}"
-        place = os.path.join(self._folder, name.encode())
-        known = read_sealed(place)
-        key = os.urandom(KEY_BYTES) if known is None else msgspec.msgpack.decode(known, type=InputList).key
-        found = InputList(name, key, self._addresses, tuple(files))
-        write_sealed(place, msgspec.msgpack.encode(found))  # also to say that it was needed now
-        self._server.serve_inputs(name, key, found.files)
-        return found
+        list_path = os.path.join(self._folder, name.encode())
+        saved = read_sealed(list_path)
+        key = os.urandom(KEY_BYTES) if saved is None else msgspec.msgpack.decode(saved, type=InputList).key
+        listing = InputList(name, key, self._addresses, tuple(files))
+        write_sealed(list_path, msgspec.msgpack.encode(listing))  # rewriting also restarts its retention period
+        self._server.serve_inputs(name, key, listing.files)
+        return listing
 
 
 def _as_logs(files: list[ListedFile]) -> list[ListedFile]:
-    """Lets the newest plain files grow that end with a newline, or whose writer is known to be in the last line."""
-    newest = heapq.nlargest(FILES_MAX, [one for one in files if not one.packing], key=lambda one: one.state.mtime_ns)
+    """Returns the files with a prefix checksum added to those that may keep growing, as logs do.
+
+    These are the newest uncompressed files that end with a newline, or whose last line is known to be still being
+    written. Such a line is excluded from the size.
+    """
+    newest = heapq.nlargest(
+        FILES_MAX, [file for file in files if not file.packing], key=lambda file: file.state.mtime_ns
+    )
     logs = {}
-    for one in without_incomplete_lines([Input(one.path, one.state.size, True, one.state) for one in newest]):
-        assert one.state is not None and one.size is not None
-        with open_input(one.path, one.state) as fd:
-            if not one.size or os.pread(fd, 1, one.size - 1) == b"\n":
-                checksum = prefix_checksum(fd, one.size, SAMPLED_BYTES)
-                logs[one.path] = ListedFile(one.path, one.state._replace(size=one.size), "", checksum)
-    return [logs.get(one.path, one) for one in files]
+    for file in without_incomplete_lines([Input(file.path, file.state.size, True, file.state) for file in newest]):
+        assert file.state is not None and file.size is not None
+        with open_input(file.path, file.state) as fd:
+            if not file.size or os.pread(fd, 1, file.size - 1) == b"\n":
+                checksum = prefix_checksum(fd, file.size, SAMPLED_BYTES)
+                logs[file.path] = ListedFile(file.path, file.state._replace(size=file.size), "", checksum)
+    return [logs.get(file.path, file) for file in files]

@@ -1,4 +1,4 @@
-"""Runs the attempts of one job in child processes of this one, and tells the coordinator what becomes of them."""
+"""Runs one job's attempts in child processes, and reports their outcomes to the coordinator."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ class JobAttempts:
     """The attempts of one job on this machine. All calls are made on the thread of the pool's event loop.
 
     Args:
-        pool: gives and takes back processes.
-        settings: what the processes are given.
-        disk: the budget of intermediate files.
-        listener: the socket to which the processes connect; it belongs to this object from now on.
-        say: takes what the coordinator is to hear. Its generation is that of the connection, which the taker knows.
+        pool: lends the processes.
+        settings: the configuration of the processes.
+        disk: the budget for intermediate files.
+        listener: the socket that the processes connect to. This object takes ownership of it.
+        say: sends a message to the coordinator, filling in the connection's current generation.
     """
 
     def __init__(
@@ -51,15 +51,15 @@ class JobAttempts:
         self._record = settings.record
         self._proxy = CoordinatorProxy(settings.token, self)
         self._supply = LocalSupply(pool, settings, disk, self._proxy, listener, self._guarded, self)
-        self._progress: dict[AttemptId, int] = {}  # of all that were started and have not ended
+        self._progress: dict[AttemptId, int] = {}  # the bytes processed by each unfinished attempt
         self._stopping: set[AttemptId] = set()
         self._next_tick = 0.0
         pool.loop.add(self)
 
-    # ---- what the coordinator wants -----------------------------------------------------------
+    # ---- orders from the coordinator -----------------------------------------------------------
 
     def start(self, start: wire.StartAttempt, environment: ProcessEnvironment) -> None:
-        """Runs an attempt as soon as a process is free, or a new one is there. All that it reads must be here."""
+        """Runs an attempt as soon as a process is free or newly started. All its inputs must already be local."""
         self._progress[start.attempt] = 0
         self._proxy.start(start)
         self._supply.want(environment, len(self._progress), fresh=False)
@@ -83,20 +83,20 @@ class JobAttempts:
         return [RunningAttempt(attempt, progress) for attempt, progress in self._progress.items()]
 
     def close(self) -> None:
-        """Ends the processes that are busy, and gives back the others. No attempt is reported any more."""
+        """Stops the busy processes and returns the idle ones to the pool. No further attempts are reported."""
         self._progress.clear()
         self._pool.loop.remove(self)
         self._supply.release(kill=False, part=lambda: None)
         self._listener.close()
 
-    # ---- what processes do: see mrcore.distributed.worker.coordinator_proxy.ProxyOwner ---------------------------
+    # ---- process events: see mrcore.distributed.worker.coordinator_proxy.ProxyOwner ---------------------------
 
     def began(self, worker: str, attempt: AttemptId) -> None:
-        """Notes which process runs an attempt."""
+        """Records which process runs an attempt."""
         self._supply.workers[worker].attempts[attempt] = None
 
     def heard(self, worker: str, message: wire.FromWorker) -> None:
-        """Passes on what the coordinator has to know."""
+        """Handles a message from a process: records its progress, and forwards its reports to the coordinator."""
         slot = self._supply.workers.get(worker)
         if slot is None:
             return
@@ -105,32 +105,33 @@ class JobAttempts:
             case wire.Register():
                 self._supply.registered()
             case wire.Heartbeat():
-                for one in message.running:
-                    if one.attempt in self._progress:
-                        self._progress[one.attempt] = one.progress_bytes
+                for running in message.running:
+                    if running.attempt in self._progress:
+                        self._progress[running.attempt] = running.progress_bytes
             case wire.AttemptNoted() | wire.OutputLost():
                 self._say(message)
             case wire.AttemptFailed() | wire.AttemptFinished():
                 self._end(slot, message)
 
     def _end(self, slot: WorkerSlot, message: wire.AttemptFailed | wire.AttemptFinished) -> None:
+        """Settles the disk budget of an attempt that has ended, and reports its printed text and its outcome."""
         slot.attempts.pop(message.attempt, None)
         slot.stops.pop(message.attempt, None)
         if self._disk is not None:
-            held = self._disk.settle(slot.disk_slot)
-            self._disk.give(held - self._bytes_left(message))  # what stays held is the file
+            reserved_bytes = self._disk.settle(slot.disk_slot)
+            self._disk.give(reserved_bytes - self._bytes_left(message))  # only the output file stays charged
         self._send_printed(slot.name, message.attempt, message.printed)
         self._report(message)
 
     def _bytes_left(self, message: wire.AttemptFailed | wire.AttemptFinished) -> int:
-        """Returns the bytes of an output that is in the job's folder, and not in that of the driver."""
+        """Returns the size of an attempt's output, or 0 if it failed or moved the output to the driver's directory."""
         if isinstance(message, wire.AttemptFailed):
             return 0
         is_here = os.path.lexists(os.path.join(self._folder, message.output.encode()))
         return message.output_bytes if is_here else 0
 
     def broke_off(self, worker: str) -> None:
-        """Ends a process that breaks the protocol."""
+        """Stops a process that has violated the protocol."""
         self._supply.refuse(worker)
 
     def worker_ended(
@@ -147,6 +148,7 @@ class JobAttempts:
     # ---- reports --------------------------------------------------------------------------------
 
     def _send_printed(self, worker: str, attempt: AttemptId, part: tuple[int, int] | None) -> None:
+        """Sends the text that an attempt printed to the coordinator, for the job's history."""
         if attempt in self._progress and (text := self._record.printed(worker, part)):
             self._say(wire.AttemptNoted(attempt, GENERATION, NoteKind.PRINTED, text))
 
@@ -158,15 +160,16 @@ class JobAttempts:
         self._report(wire.AttemptFailed(attempt, GENERATION, failure, "WorkerLostError", text, record=position))
 
     def _report(self, message: wire.AttemptFailed | wire.AttemptFinished) -> None:
+        """Sends an attempt's outcome to the coordinator, unless one was already sent."""
         if self._progress.pop(message.attempt, None) is not None:
             self._stopping.discard(message.attempt)
             self._say(message)
 
     def _guarded(self, work: Callable[[], None]) -> None:
-        """Runs ``work``. If that fails, no attempt can run here now, and all of them have failed."""
+        """Runs ``work``. An error means that no attempt can run here now, so all of this job's attempts fail."""
         try:
             work()
-        except Exception as error:  # also a defect: other jobs on the thread go on
+        except Exception as error:  # including bugs, so that other jobs on this thread continue
             for attempt in list(self._progress):
                 self._fail(attempt, FailureClass.LOST_WORKER, told(error))
 
@@ -174,15 +177,15 @@ class JobAttempts:
 
     @property
     def timeout_s(self) -> float:
-        """Seconds between two looks at the processes."""
+        """The number of seconds between checks of the processes."""
         return TICK_S
 
     def work(self, now_ns: int) -> None:
-        """Looks after the processes, several times a second."""
+        """Checks on the processes several times a second."""
         now = time.monotonic()
         if now >= self._next_tick:
             self._next_tick = now + TICK_S
             self._guarded(lambda: self._supply.look_after(now_ns))
 
     def leave(self, error: BaseException | None) -> None:
-        """Does nothing: the process ends, and its children with it."""
+        """Does nothing, because this process is exiting, and its children with it."""

@@ -1,9 +1,9 @@
-"""One job of a driver, as far as it is on this machine: its folder, its attempts, and what they need from elsewhere.
+"""A job's state on one worker: its directory, its attempts, and the inputs that they wait for.
 
-All steps of the job share the folder. It holds what attempts here have written, which others may fetch, and copies of
-what attempts here need: the driver's files from the blobs, slices of outputs from other workers, and input that this
-machine cannot open. An attempt begins when all that its spec names is here (:mod:`mrcore.engine.needs`). Until then it
-waits without a process, while its inputs are fetched.
+All steps of the job share the directory. It holds the outputs of local attempts, which other workers may fetch, and
+copies of their inputs: the driver's files, slices of other workers' outputs, and input files that this machine cannot
+open. An attempt starts once everything that its spec names is local (:mod:`mrcore.engine.needs`). Until then it waits
+without a process while its inputs are fetched.
 """
 
 from __future__ import annotations
@@ -50,17 +50,17 @@ if TYPE_CHECKING:
     from mrcore.wire.cluster_fields import JobKey
 
 IDLE_S = 1.0
-"""How long a job keeps processes that have nothing to do."""
+"""How long a job keeps its idle processes."""
 
 
 class JobHere:
-    """See the module. All calls are made on the thread of the loop.
+    """Gathers the inputs of a job's attempts on this worker, and starts them. Used only on the event loop thread.
 
     Args:
-        folder: for the files of the job; it exists.
-        place: what it shares with other jobs.
-        make_attempts: makes what runs attempts, from what takes their reports.
-        say: takes what the coordinator is to hear.
+        folder: the existing directory for the job's files.
+        place: the resources that all jobs on this worker share.
+        make_attempts: creates the runner of attempts, given the callback for their reports.
+        say: sends a message to the coordinator.
     """
 
     def __init__(
@@ -74,33 +74,34 @@ class JobHere:
         self._place = place
         self._say = say
         self._make_attempts = make_attempts
-        self._attempts: JobAttempts | None = None  # while there are some, and a little longer
+        self._attempts: JobAttempts | None = None  # exists while attempts run, and for IDLE_S afterwards
         self._idle_since = time.monotonic()
-        self._variables = environment()  # of the worker, and then those of the job
-        self._unpacked = ""  # the blob with these, and with the job's data files
-        self._sources: dict[str, str] = {}  # the variable with the job's sources of messages
+        self._variables = environment()  # the worker's environment, overridden by the job's variables
+        self._unpacked = ""  # the name of the attachments blob that was last unpacked
+        self._sources: dict[str, str] = {}  # the variable with the job's message sources
         self._sources_blob = ""
         self._waiting: dict[AttemptId, WaitingAttempt] = {}
-        self._times: dict[AttemptId, AttemptTimes] = {}  # of all that have not ended
+        self._times: dict[AttemptId, AttemptTimes] = {}  # for every attempt that has not ended
         self._contexts: dict[AttemptId, IndexedStepContext] = {}
-        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}  # of modules, by context and driver's
+        # Local import paths, by context blob and the driver's import path.
+        self._places: dict[tuple[str, tuple[bytes, ...]], tuple[bytes, ...]] = {}
         self._fetchers: dict[str, Fetcher] = {}  # by step
         self._keys: dict[str, bytes] = {}  # by step
-        self._slices: dict[AttemptId, list[InputKey]] = {}  # which nobody else needs when the attempt has ended
+        self._slices: dict[AttemptId, list[InputKey]] = {}  # fetched slices to delete when each attempt ends
         self._fetched: dict[InputKey, tuple[str, Fetched]] = {}  # each with its step
 
-    # ---- what the coordinator wants -----------------------------------------------------------
+    # ---- orders from the coordinator -----------------------------------------------------------
 
     def start(self, start: wire.StartAttempt) -> None:
-        """Runs an attempt as soon as all that it needs is here."""
+        """Starts gathering an attempt's inputs, and runs it once they are local. Ignores a duplicate order."""
         attempt = start.attempt
-        if any(one.attempt == attempt for one in self.running()):
+        if any(running.attempt == attempt for running in self.running()):
             return
         try:
             waiting = WaitingAttempt(start)
             self._waiting[attempt] = waiting
         except Exception as error:
-            self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"unknown task on this worker: {error}"))
+            self._fail(attempt, FailureClass.DEFECT, MrcoreError(f"this worker cannot decode the task: {error}"))
             return
         self._times[attempt] = AttemptTimes()
         self.learn_keys(start.keys)
@@ -109,11 +110,11 @@ class JobHere:
         self._place.puller.want(name, size, lambda error: self._go_on(attempt, self._take_context, error))
 
     def learn_keys(self, keys: Sequence[JobKey]) -> None:
-        """Takes the keys with which outputs of steps may be fetched."""
-        self._keys.update((one.job, one.key) for one in keys)
+        """Stores the keys that authorize fetching the outputs of steps."""
+        self._keys.update((job_key.job, job_key.key) for job_key in keys)
 
     def add_inputs(self, attempt: AttemptId, inputs: Sequence[InputFile]) -> None:
-        """Fetches those of some outputs that an attempt needs and that are not here."""
+        """Fetches the announced outputs that an attempt needs, or queues them until its context has arrived."""
         waiting = self._waiting.get(attempt)
         if waiting is not None and waiting.early_inputs is not None:
             waiting.early_inputs += inputs
@@ -121,37 +122,39 @@ class JobHere:
             self._go_on(attempt, lambda attempt: self._bring(attempt, waiting, inputs))
 
     def _bring(self, attempt: AttemptId, waiting: WaitingAttempt, inputs: Sequence[InputFile]) -> None:
-        wanted: dict[str, list[Input]] = {}
+        """Gives an attempt the needed outputs that are already local, and starts fetching the others."""
+        to_fetch: dict[str, list[Input]] = {}
         for file in inputs:
             output = parse_attempt(file.name)
             portion = waiting.portion_of(output)
             if portion is None:
                 continue
-            if (found := self._find(output, portion)) is not None:
-                self._give(attempt, found[0], portion, found[1])
+            if (local := self._find(output, portion)) is not None:
+                self._give(attempt, local[0], portion, local[1])
                 continue
-            wanted.setdefault(output.job, []).append(input_of(file, *portion))
+            to_fetch.setdefault(output.job, []).append(input_of(file, *portion))
             waiting.coming.add(output.task_name)
             self._times[attempt].want(output.task_name)
-        for step, some in wanted.items():
-            self._fetcher(step, hedge=waiting.task.hedge, proofs=waiting.start.has_digests).add(some)
+        for step, step_inputs in to_fetch.items():
+            self._fetcher(step, hedge=waiting.task.hedge, proofs=waiting.start.has_digests).add(step_inputs)
         self._begin_if_ready(attempt)
 
     def seek(self, locations: Locations) -> None:
-        """Looks in the ring for what attempts wait for, because no coordinator says where it is."""
-        for (step, stage), some in missing_in(self._waiting.values()).items():
-            locations.find(step, stage, some, self._add_found)
+        """Looks up the outputs that attempts wait for in the ring, while the coordinator is unreachable."""
+        for (step, stage), tasks in missing_in(self._waiting.values()).items():
+            locations.find(step, stage, tasks, self._add_found)
 
-    def _add_found(self, inputs: Sequence[InputFile]) -> None:  # checked attempts want more than a hint
-        for attempt in [name for name, one in self._waiting.items() if not one.start.has_digests]:
+    def _add_found(self, inputs: Sequence[InputFile]) -> None:
+        """Offers locations from the ring to the waiting attempts, except verified ones, which cannot trust a hint."""
+        for attempt in [name for name, waiting in self._waiting.items() if not waiting.start.has_digests]:
             self.add_inputs(attempt, inputs)
 
     def cancel(self, message: wire.CancelAttempt) -> None:
-        """Stops an attempt. Of one that has ended, it removes the output."""
+        """Stops an attempt, or deletes its output if it has already ended."""
         attempt = message.attempt
         if self._waiting.pop(attempt, None) is not None:
             self._fail(attempt, FailureClass.CANCELLED, MrcoreError("it was told to stop"))
-        elif self._attempts is not None and any(one.attempt == attempt for one in self._attempts.running()):
+        elif self._attempts is not None and any(running.attempt == attempt for running in self._attempts.running()):
             self._attempts.cancel(message)
         else:
             self._give_back(remove_output(self._file(str(attempt).encode())))
@@ -162,7 +165,7 @@ class JobHere:
         return [*(RunningAttempt(attempt, 0) for attempt in self._waiting), *started]
 
     def rest(self) -> bool:
-        """Lets other jobs have the processes if this one has not needed them for a while; returns whether it did."""
+        """Returns whether the job has been idle for :data:`IDLE_S`, and if so releases its processes to the pool."""
         now = time.monotonic()
         if self.running():
             self._idle_since = now
@@ -174,15 +177,15 @@ class JobHere:
         return False
 
     def forget(self, step: str) -> None:
-        """Fetches no more outputs of a step. What is here of it is in the folder."""
+        """Stops fetching a step's outputs. Files that have arrived remain in the job's directory."""
         if (fetcher := self._fetchers.pop(step, None)) is not None:
             fetcher.cancel()
             self._note_hedges(step, fetcher)
         self._keys.pop(step, None)
-        self._fetched = {key: one for key, one in self._fetched.items() if one[0] != step}
+        self._fetched = {key: entry for key, entry in self._fetched.items() if entry[0] != step}
 
     def close(self) -> None:
-        """Ends all attempts and fetches. Nothing is said of them any more."""
+        """Stops all attempts and fetches without reporting them."""
         self._place.blobs.unpin(os.fsdecode(self.folder))
         self._waiting.clear()
         self._times.clear()
@@ -197,57 +200,68 @@ class JobHere:
     # ---- the driver's files ---------------------------------------------------------------------
 
     def _go_on(self, attempt: AttemptId, work: Callable[[AttemptId], None], error: MrcoreError | None = None) -> None:
-        """Does something for an attempt that still waits. If that fails, only this attempt has failed, and no other.
+        """Runs ``work`` for an attempt if it is still waiting. An error fails only this attempt.
 
         Args:
-            error: why it has failed already.
+            error: if given, the attempt fails with this error and ``work`` does not run.
         """
         try:
             if error is not None:
                 raise error
             if attempt in self._waiting:
                 work(attempt)
-        except MrcoreError as wrong:
-            self._end_waiting(attempt, wrong)
-        except Exception as wrong:  # a driver may have sent anything
-            self._end_waiting(attempt, MrcoreError(f"{type(wrong).__name__}: {wrong}"))
+        except MrcoreError as failure:
+            self._end_waiting(attempt, failure)
+        except Exception as failure:  # the driver's data may be arbitrary
+            self._end_waiting(attempt, MrcoreError(f"{type(failure).__name__}: {failure}"))
 
     def _take_context(self, attempt: AttemptId) -> None:
+        """Decodes an attempt's spec with its step's context, and requests every input that is not local."""
         waiting = self._waiting[attempt]
         context = self._place.contexts.get(waiting.task.context[0])
         self._contexts[attempt] = context
         announced = waiting.take_context(context)
-        files = [one for name, one in context.files.items() if waiting.outputs.pop(name, None)]
+        files = [file for name, file in context.files.items() if waiting.outputs.pop(name, None)]
         self._bring(attempt, waiting, announced)
-        wanted = [(one.name, one.blob, one.size) for one in files]
-        read = [context.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))]
-        wanted += [(name_here(one), one.blob, one.size) for one in read if one and one.blob and not state_here(one)]
-        wanted += [(b"", one.blob, one.size) for one in context.modules if not one.is_here]
-        wanted += [(b"", *context.attachments)] if context.attachments else []
-        waiting.blobs += len(wanted)
-        self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in wanted])
-        for name, blob, size in wanted:
-            take = functools.partial(self._take_blob, name=name, blob=blob)
-            self._place.puller.want(blob, size, functools.partial(self._go_on, attempt, take))
+        # Each entry is (file name, blob, size). A blob with an empty file name is not linked into the directory.
+        needed_blobs = [(file.name, file.blob, file.size) for file in files]
+        input_files = [
+            context.inputs.get(path) for path in dict.fromkeys(span.path for span in inputs_of(waiting.spec))
+        ]
+        needed_blobs += [
+            (name_here(file), file.blob, file.size)
+            for file in input_files
+            if file and file.blob and not state_here(file)
+        ]
+        needed_blobs += [(b"", module.blob, module.size) for module in context.modules if not module.is_here]
+        needed_blobs += [(b"", *context.attachments)] if context.attachments else []
+        waiting.blobs += len(needed_blobs)
+        self._place.blobs.pin(os.fsdecode(self.folder), [blob for _, blob, _ in needed_blobs])
+        for name, blob, size in needed_blobs:
+            on_downloaded = functools.partial(self._take_blob, name=name, blob=blob)
+            self._place.puller.want(blob, size, functools.partial(self._go_on, attempt, on_downloaded))
         if context.sources and context.sources[0] != self._sources_blob:
             waiting.blobs += 1
             self._place.blobs.pin(os.fsdecode(self.folder), context.sources[:1])
-            take_sources = functools.partial(self._take_sources, attempt, context.sources[0])
-            self._place.puller.want(*context.sources, take_sources)
-        remote = [one.remote for one in read if one and one.remote]
-        go_on = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
-        go_on() if self._place.parts is None else self._place.parts.seek(remote, go_on)
+            on_sources = functools.partial(self._take_sources, attempt, context.sources[0])
+            self._place.puller.want(*context.sources, on_sources)
+        # The context counts as a pending blob until any dataset parts that have moved are located.
+        remote_references = [file.remote for file in input_files if file and file.remote]
+        finish_context = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
+        finish_context() if self._place.parts is None else self._place.parts.seek(remote_references, finish_context)
 
     def _take_sources(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
+        """Loads the job's message sources from their memory-only blob, or fails the attempt if that is lost."""
         if data := self._place.blobs.unwritten(blob):
             self._sources = {SOURCES_VARIABLE: os.fsdecode(data_of_unwritten(data))}
             self._sources_blob = blob
         else:
-            what = "the coordinator has lost the job's sources of messages, which it keeps in memory alone"
-            error = local_fault(InputUnavailableError(f"{what}: keep the job's program running"))
+            problem = "the coordinator has lost the job's message sources, which it keeps only in memory"
+            error = local_fault(InputUnavailableError(f"{problem}: keep the job's program running"))
         self._go_on(attempt, functools.partial(self._take_blob, name=b"", blob=""), error)
 
     def _take_blob(self, attempt: AttemptId, *, name: bytes, blob: str) -> None:
+        """Links a blob into the job's directory if ``name`` is given, and starts the attempt if it is now ready."""
         if name:
             _link(self._place.blobs.path(blob), self._file(name_apart(name)))
         self._waiting[attempt].blobs -= 1
@@ -257,7 +271,7 @@ class JobHere:
     # ---- outputs of other workers -----------------------------------------------------------------
 
     def _find(self, output: AttemptId, portion: Portion) -> tuple[AttemptId, bytes] | None:
-        """Returns an output, or a slice, that is here, and its path. It may be that of another attempt of the task."""
+        """Returns the attempt and path of a local output or slice, or None. Any attempt of the task may match."""
         path = self._file(str(output).encode())
         if os.path.lexists(path):
             return output, path
@@ -266,15 +280,16 @@ class JobHere:
             return None
         if os.path.lexists(fetched.path):
             return parse_attempt(fetched.input.name), fetched.path
-        self._remove_slices([fetched.input.key])  # somebody has removed it, so it is fetched again
+        self._remove_slices([fetched.input.key])  # the file was deleted, so fetch it again
         return None
 
     def _fetcher(self, step: str, *, hedge: bool = True, proofs: bool = False) -> Fetcher:
+        """Returns the fetcher for a step's outputs, creating it on first use."""
         if step not in self._fetchers:
             place = self._place
 
-            def tell(news: Fetched | ReportLost | MrcoreError) -> None:
-                place.loop.soon(lambda: self._hear(step, news))
+            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+                place.loop.soon(lambda: self._hear(step, event))
 
             self._fetchers[step] = Fetcher(
                 self.folder,
@@ -294,30 +309,34 @@ class JobHere:
             won = fetcher.hedges.won
             self._place.note(f"{step}: outputs were slow, so {sent} hedged requests went to replicas; {won} won")
 
-    def _hear(self, step: str, news: Fetched | ReportLost | MrcoreError) -> None:
-        """Takes news of a fetcher."""
-        if isinstance(news, ReportLost):
-            self._say(wire.OutputLost(1, news.input.name, news.reason))
-            output = parse_attempt(news.input.name)
-            readers = [one for one in self._waiting.values() if one.portion_of(output) == news.input.portion]
-            for one in readers:
-                one.coming.discard(output.task_name)
-                self._times[one.start.attempt].miss(output.task_name, news)
+    def _hear(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
+        """Handles a fetcher's report of a lost output, a fetched output, or a fatal local error."""
+        if isinstance(event, ReportLost):
+            self._say(wire.OutputLost(1, event.input.name, event.reason))
+            output = parse_attempt(event.input.name)
+            readers = [
+                waiting for waiting in self._waiting.values() if waiting.portion_of(output) == event.input.portion
+            ]
+            for waiting in readers:
+                waiting.coming.discard(output.task_name)
+                self._times[waiting.start.attempt].miss(output.task_name, event)
             if readers:
-                self._fetcher(step).insist(news)
-        elif isinstance(news, Fetched):
-            output = parse_attempt(news.input.name)
-            self._fetched[news.input.key] = step, news
-            attempts = [name for name, one in self._waiting.items() if one.portion_of(output) == news.input.portion]
-            if attempts:  # who shares a file with others has not moved it again
-                self._times[attempts[0]].fetched_bytes += news.size
+                self._fetcher(step).insist(event)
+        elif isinstance(event, Fetched):
+            output = parse_attempt(event.input.name)
+            self._fetched[event.input.key] = step, event
+            attempts = [
+                name for name, waiting in self._waiting.items() if waiting.portion_of(output) == event.input.portion
+            ]
+            if attempts:  # attempts share one transfer, so count its bytes only once
+                self._times[attempts[0]].fetched_bytes += event.size
             for attempt in attempts:
-                self._go_on(attempt, functools.partial(self._offer, output=output, news=news))
+                self._go_on(attempt, functools.partial(self._offer, output=output, news=event))
         else:  # this machine cannot fetch any more: its disk is full, for example
             if (fetcher := self._fetchers.pop(step, None)) is not None:
                 fetcher.close()
             for attempt in list(self._waiting):
-                self._end_waiting(attempt, news)
+                self._end_waiting(attempt, event)
 
     def _offer(self, attempt: AttemptId, output: AttemptId, news: Fetched) -> None:
         self._times[attempt].get(output.task_name, news)
@@ -325,7 +344,7 @@ class JobHere:
         self._begin_if_ready(attempt)
 
     def _give(self, attempt: AttemptId, output: AttemptId, portion: Portion, path: bytes) -> None:
-        """Gives an attempt an output that is here."""
+        """Attaches a local output to an attempt: as a run to merge, or linked under the name that its spec uses."""
         waiting = self._waiting[attempt]
         if waiting.task.runs == (output.job, output.stage):
             size = os.path.getsize(path)
@@ -340,6 +359,7 @@ class JobHere:
     # ---- attempts -----------------------------------------------------------------------------------
 
     def _begin_if_ready(self, attempt: AttemptId) -> None:
+        """Starts an attempt whose inputs are all local, after rewriting its spec for this machine."""
         waiting = self._waiting.get(attempt)
         if waiting is None or not waiting.is_ready:
             return
@@ -351,7 +371,7 @@ class JobHere:
                     span, context.inputs.get(span.path), context.host, self.folder, self._place.nearest
                 ),
             )
-            spec = with_modules(spec, lambda places: self._own_places(places, waiting))
+            spec = with_modules(spec, lambda import_paths: self._own_places(import_paths, waiting))
             if context.attachments and context.attachments[0] != self._unpacked:
                 self._variables = environment() | unpack(self._place.blobs.path(context.attachments[0]), self.folder)
                 self._unpacked = context.attachments[0]
@@ -362,7 +382,8 @@ class JobHere:
         if self._attempts is None:
             self._attempts = self._make_attempts(self._report)
         del self._waiting[attempt]
-        memory = waiting.start.memory_bytes if waiting.start.is_checked else self._place.share  # equal bytes need that
+        # Verified attempts need the same memory budget on every worker to produce identical bytes.
+        memory = waiting.start.memory_bytes if waiting.start.is_checked else self._place.share
         spec = msgspec.structs.replace(spec, memory=memory, folder=context.folder)
         runs = tuple(waiting.runs.values())
         start = msgspec.structs.replace(
@@ -373,16 +394,16 @@ class JobHere:
             keys=(),
             traceparent="" if spec.code is None else traceparent_of(context.trace, shown_attempt(attempt)),
         )
-        places = None if spec.code is None else spec.code.places or None
-        self._attempts.start(start, ProcessEnvironment(self._variables, places))
+        import_paths = None if spec.code is None else spec.code.places or None
+        self._attempts.start(start, ProcessEnvironment(self._variables, import_paths))
 
-    def _own_places(self, places: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
-        """Returns from where functions import their modules on this machine."""
-        known = waiting.task.context[0], places
-        if known not in self._places:
+    def _own_places(self, driver_paths: tuple[bytes, ...], waiting: WaitingAttempt) -> tuple[bytes, ...]:
+        """Returns the import path for the user's functions on this machine."""
+        cache_key = waiting.task.context[0], driver_paths
+        if cache_key not in self._places:
             modules = self._contexts[waiting.start.attempt].modules
-            self._places[known] = place_modules(self.folder, places, modules, self._place.blobs.path)
-        return self._places[known]
+            self._places[cache_key] = place_modules(self.folder, driver_paths, modules, self._place.blobs.path)
+        return self._places[cache_key]
 
     def _end_waiting(self, attempt: AttemptId, error: MrcoreError) -> None:
         if self._waiting.pop(attempt, None) is not None:
@@ -394,22 +415,24 @@ class JobHere:
         self._report(wire.AttemptFailed(attempt, 1, failure, class_name(error), text, is_local_fault=is_local))
 
     def _report(self, message: wire.FromWorker) -> None:
-        """Passes on what an attempt came to, and removes what only it needed."""
+        """Forwards a message to the coordinator. If an attempt has ended, adds its timings and deletes its slices."""
         if isinstance(message, wire.AttemptFinished | wire.AttemptFailed):
             if (times := self._times.pop(message.attempt, None)) is not None:
                 message = times.added_to(message)
             self._contexts.pop(message.attempt, None)
             keys = self._slices.pop(message.attempt, ())
-            others = {key for some in self._slices.values() for key in some}  # of an attempt that came after it
-            self._remove_slices([key for key in keys if key not in others])
+            # A later attempt may share slices.
+            still_needed = {key for attempt_keys in self._slices.values() for key in attempt_keys}
+            self._remove_slices([key for key in keys if key not in still_needed])
         self._say(message)
 
     def _remove_slices(self, keys: Sequence[InputKey]) -> None:
-        gone = [self._fetched.pop(key) for key in keys if key in self._fetched]
-        for _, fetched in gone:
+        """Deletes fetched slices, and lets their fetchers download them again if needed."""
+        removed = [self._fetched.pop(key) for key in keys if key in self._fetched]
+        for _, fetched in removed:
             remove_counted(fetched.path, self._place.disk)
-        for step in {step: None for step, _ in gone if step in self._fetchers}:
-            self._fetchers[step].forget([fetched for one, fetched in gone if one == step])
+        for step in {step: None for step, _ in removed if step in self._fetchers}:
+            self._fetchers[step].forget([fetched for fetched_step, fetched in removed if fetched_step == step])
 
     # ---- files ----------------------------------------------------------------------------------------
 
@@ -422,6 +445,6 @@ class JobHere:
 
 
 def _link(source: bytes, target: bytes) -> None:
-    """Gives a file a second name, unless it has it."""
+    """Links or copies a file to ``target``, unless that already exists."""
     with writing(target), contextlib.suppress(FileExistsError):
         link_or_copy(source, target)

@@ -1,4 +1,4 @@
-"""What the jobs on the machine of a worker share: its files, its budgets and its thread."""
+"""The resources that all jobs on a worker share: its files, budgets and thread."""
 
 from __future__ import annotations
 
@@ -18,21 +18,24 @@ if TYPE_CHECKING:
 
 
 class Soon(Protocol):
-    """Has the thread of the worker do something. What fails there ends nothing but itself."""
+    """Schedules calls on the worker's thread. An error in one call does not affect the others."""
 
     def soon(self, call: Callable[[], None]) -> None: ...
 
 
 class Place(NamedTuple):
-    """What the jobs on a machine share.
+    """The resources that all jobs on a worker share.
 
     Attributes:
-        blobs, contexts, puller: have the drivers' files, and get those that are missing.
-        disk, share: the budget of all files, and bytes of memory that a task may hold.
-        loop, tls, note: has the thread; is for connections to other workers; takes lines for the log.
-        nearer: returns a reference to a remote file that reads what is here of it from this disk.
-        parts: finds parts of datasets that are not where they were; None: nobody can tell.
-        counts: takes what fetchers count.
+        blobs, contexts, puller: store the drivers' files, cache decoded step contexts, and download missing blobs.
+        disk: the disk budget for all files.
+        share: the memory budget of one task in bytes.
+        loop: runs calls on the worker's thread.
+        tls: the context for connections to other workers.
+        note: writes a line to the log.
+        nearer: rewrites a remote file reference to prefer a replica on this disk.
+        parts: locates dataset parts that have moved, or None if the ring is not available.
+        counts: collects the fetchers' counters.
     """
 
     blobs: BlobStore
@@ -48,5 +51,5 @@ class Place(NamedTuple):
     counts: TransferCounts | None = None
 
     def nearest(self, reference: bytes) -> bytes:
-        """Returns a reference by which a remote file can be read best from here, as far as is known."""
+        """Returns a remote file reference that prefers a local replica, and then any holders found in the ring."""
         return self.nearer(reference if self.parts is None else self.parts.nearer(reference))

@@ -1,7 +1,7 @@
-"""What users' functions print on this machine: a file for each process of a job, whose new part each attempt sends.
+"""Captures the text that user functions print on a worker, in one file per process of a job.
 
-The driver has the job's history, so what is printed has to travel there. Of each attempt, only the end of it does,
-because a function may print as much as it likes.
+The job's history is on the driver, so each attempt sends its part of the file there. Only the tail of that part is
+sent, because a function can print without limit.
 """
 
 from __future__ import annotations
@@ -14,22 +14,22 @@ from mrcore.wire.cluster_fields import TEXT_MAX, clipped
 
 
 class PrintedLogs(JobRecorder):
-    """See the module.
+    """Provides the log files of a job's processes, and reads the text that each attempt printed.
 
     Args:
-        folder: of the job on this machine; the files go with it.
+        folder: the job's directory on this machine. The log files are deleted with it.
     """
 
     def __init__(self, folder: bytes) -> None:
         self._folder = folder
-        self._told: dict[str, int] = {}  # by process, up to which byte of its file attempts have sent theirs
+        self._told: dict[str, int] = {}  # by process, the offset up to which its file has been sent
 
     def log_file(self, worker: str) -> bytes:
-        """See :class:`JobRecorder`."""
+        """Returns the path of the file that captures a process's printed text."""
         return os.path.join(self._folder, b".printed-" + worker.encode())
 
     def printed(self, worker: str, part: tuple[int, int] | None) -> str:
-        """See :class:`JobRecorder`."""
+        """Returns the tail of a process's printed text in the byte range ``part``, or else since the last call."""
         path = self.log_file(worker)
         try:
             start, stop = part or (self._told.get(worker, 0), os.path.getsize(path))
@@ -37,7 +37,9 @@ class PrintedLogs(JobRecorder):
             if stop <= start:
                 return ""
             data = read_piece(path, max(start, stop - TEXT_MAX), min(TEXT_MAX, stop - start))
-        except OSError:  # nothing depends on a log
+        except OSError:  # logs are best effort
             return ""
-        cut = f"[mrcore: {stop - start - len(data):,} earlier bytes were omitted]\n" if len(data) < stop - start else ""
-        return clipped(cut + data.decode("utf-8", "backslashreplace"), TEXT_MAX)
+        omission_note = (
+            f"[mrcore: {stop - start - len(data):,} earlier bytes were omitted]\n" if len(data) < stop - start else ""
+        )
+        return clipped(omission_note + data.decode("utf-8", "backslashreplace"), TEXT_MAX)

@@ -1,7 +1,7 @@
-"""Removes the files of steps that have ended, on a thread of its own.
+"""Deletes the files of finished steps on a background thread.
 
-A step may leave a hundred thousand files on a machine. While they go, the worker has to speak with its coordinator, and
-to run tasks of other jobs.
+A step may leave a hundred thousand files on a machine. While they are deleted, the worker must keep responding to its
+coordinator and running the tasks of other jobs.
 """
 
 from __future__ import annotations
@@ -20,47 +20,47 @@ if TYPE_CHECKING:
 
 
 class Removal:
-    """See the module. All calls are made on the thread of the loop.
+    """A queue of background file deletions. Used only on the event loop thread.
 
     Args:
-        disk: gets the bytes of the files back.
-        loop: runs what follows.
+        disk: the disk budget to which the freed bytes are returned.
+        loop: runs the completion callbacks.
     """
 
     def __init__(self, disk: DiskBudget, loop: Soon) -> None:
         self._disk = disk
         self._loop = loop
         self._thread = ThreadPoolExecutor(1, "mrcore-removal")
-        self._last: dict[str, Future[None]] = {}  # by job; it ends after those before it
+        self._last: dict[str, Future[None]] = {}  # each job's latest deletion, which finishes after its earlier ones
 
     def begin(self, job: str, folder: bytes, start: bytes, then: Callable[[], None]) -> None:
-        """Removes the files of a folder whose names begin with ``start``. Files that come later stay.
+        """Starts deleting the files in a directory whose names begin with ``start``. Files created later are kept.
 
         Args:
-            job: for whom it is.
-            then: is called when they are gone.
+            job: the job that owns the files.
+            then: called once they are deleted.
         """
         paths = [os.path.join(folder, name) for name in os.listdir(folder) if name.startswith(start)]
-        done = self._thread.submit(self._remove, paths)
-        self._last[job] = done
-        done.add_done_callback(lambda _: self._loop.soon(then))
+        future = self._thread.submit(self._remove, paths)
+        self._last[job] = future
+        future.add_done_callback(lambda _: self._loop.soon(then))
 
     def _remove(self, paths: Sequence[bytes]) -> None:
         for path in paths:
             remove_counted(path, self._disk)
 
     def is_busy(self, job: str | None = None) -> bool:
-        """Whether files of a job, or of any, are still to go."""
-        self._last = {name: last for name, last in self._last.items() if not last.done()}
+        """Returns whether deletions are pending for the given job, or for any job if it is None."""
+        self._last = {name: future for name, future in self._last.items() if not future.done()}
         return bool(self._last) if job is None else job in self._last
 
     def close(self) -> None:
-        """Waits until all are gone."""
+        """Waits for all pending deletions."""
         self._thread.shutdown()
 
 
 def remove_counted(path: bytes, disk: DiskBudget | None) -> None:
-    """Removes a file, and gives its bytes back unless it has a second name. If that fails, it stays."""
+    """Deletes a file, and returns its size to the disk budget unless it has another hard link. Ignores errors."""
     with contextlib.suppress(OSError):
         status = os.stat(path)
         os.unlink(path)

@@ -1,4 +1,4 @@
-"""Starts a worker as a process of its own: its data port, its address, and then the worker itself."""
+"""Starts a standalone worker: determines its address, opens its data port, and connects to the coordinator."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from mrcore.net.tokens import TokenSource
 
 _CLOSE_S = 20.0
-_ANSWER_S = 10.0  # a thread that stands still for so long has lost its lease
+_ANSWER_S = 10.0  # a worker whose thread stalls this long has lost its lease
 _NAME_PAUSE_S = 1.0
 
 
@@ -44,15 +44,15 @@ class WorkerPlan(NamedTuple):
     disk_bytes: int | None
     advertise: str
     pin: bytes | None
-    host: str = ""  # what dies with it; empty: this machine, by its name
-    is_plain: bool = False  # its data port speaks without TLS
-    data_port: int | None = None  # None: the usual one, or the next free one
-    idle_s: float | None = None  # after which it leaves; None: never
+    host: str = ""  # the failure domain; defaults to this machine's host name
+    is_plain: bool = False  # whether the data port runs without TLS
+    data_port: int | None = None  # None: the default port, or the next free one
+    idle_s: float | None = None  # the worker exits after this much idle time; None: never
     scrub_s: float | None = None  # how often it checks each part of a dataset; 0: never; None: the default
 
 
 class RunningWorker:
-    """A worker in this process. Any thread may call this object."""
+    """A thread-safe handle to a worker in this process."""
 
     def __init__(self, worker: Worker) -> None:
         self._worker = worker
@@ -60,7 +60,7 @@ class RunningWorker:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the thread of the worker runs."""
+        """Whether the worker's thread is running."""
         return self._loop.is_alive
 
     @property
@@ -70,7 +70,7 @@ class RunningWorker:
 
     @property
     def public_host(self) -> str:
-        """The address that the coordinator wants in the place of a loopback one; empty: none."""
+        """The address that the coordinator asked this worker to advertise instead of loopback, or ""."""
         return self._worker.public_host
 
     def drain(self, patience_s: float) -> None:
@@ -78,7 +78,7 @@ class RunningWorker:
         self._loop.soon(lambda: self._worker.drain(patience_s))
 
     def is_awaited(self) -> bool:
-        """Whether a job would lose work if the worker closed now. False if its thread does not answer any more."""
+        """Returns whether a job would lose work if the worker closed now, or False if its thread is unresponsive."""
         answer: queue.SimpleQueue[bool] = queue.SimpleQueue()
         self._loop.soon(lambda: answer.put(self._worker.is_awaited()))
         with contextlib.suppress(queue.Empty):
@@ -94,10 +94,10 @@ class RunningWorker:
 
 
 class WorkerService:
-    """The worker of ``mrcore worker``. It starts again with another address if the cluster needs that.
+    """The worker of ``mrcore worker``, which restarts with another address if the coordinator requires it.
 
     Attributes:
-        worker: None while it starts again, and after the end.
+        worker: the running worker, or None during a restart and after closing.
 
     Raises:
         See :func:`start_worker`.
@@ -110,11 +110,11 @@ class WorkerService:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the thread of the worker runs."""
+        """Whether the worker's thread is running."""
         return self.worker is not None and self.worker.is_alive
 
     def look(self) -> bool:
-        """Follows the coordinator's advice about the address; returns whether the worker has been idle for too long."""
+        """Restarts the worker if it must leave loopback, and returns whether it has been idle for too long."""
         assert self.worker is not None
         public_host = self.worker.public_host
         if public_host and not self._plan.advertise:
@@ -124,7 +124,10 @@ class WorkerService:
         return self._plan.idle_s is not None and self.worker.idle_s >= self._plan.idle_s
 
     def _note_but_first_connection(self) -> Callable[[str], None]:
-        """Start scripts count the lines that announce a connection, and this worker has announced its own."""
+        """Returns a log function that drops the first "connected to" line.
+
+        Start scripts count these lines, and this worker already logged one before its restart.
+        """
         is_announced = True
 
         def note(text: str) -> None:
@@ -148,36 +151,38 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str
     """Starts a worker, as soon as the name of a coordinator resolves.
 
     Args:
-        public_host: its own address; empty: the one from which it reaches the coordinator.
+        public_host: the worker's own address. If empty, the address from which it reaches the coordinator is used.
 
     Raises:
-        UsageError: another worker has the folder, or the name has not resolved within the plan's idle time.
-        MrcoreError: the system does not let it listen.
+        UsageError: another worker is using the directory, or no name has resolved within the plan's idle time.
+        MrcoreError: the data port cannot be opened.
     """
-    claimed = claim(plan.folder, note)  # first, because nothing of another worker may be touched
-    towards = resolve(Address(public_host, 1))[0] if public_host else _await_coordinator(plan, note)
-    own = own_host(towards)
-    here = own if towards.is_loopback else ""
-    number = plan.data_port or DATA_PORT
+    claimed = claim(plan.folder, note)  # first, so that another worker's files are never touched
+    peer = resolve(Address(public_host, 1))[0] if public_host else _await_coordinator(plan, note)
+    local_host = own_host(peer)
+    listen_host = local_host if peer.is_loopback else ""
+    preferred_port = plan.data_port or DATA_PORT
     or_next = plan.data_port is None
-    server, port = open_data_port(plan.folder, towards.family, here, number, is_plain=plan.is_plain, or_next=or_next)
-    reached = parse_addresses(plan.advertise, port) if plan.advertise else (Address(own, port),)
+    server, port = open_data_port(
+        plan.folder, peer.family, listen_host, preferred_port, is_plain=plan.is_plain, or_next=or_next
+    )
+    advertised = parse_addresses(plan.advertise, port) if plan.advertise else (Address(local_host, port),)
     if plan.is_plain:
         note("serving outputs without TLS: they can be read or changed on the network")
-    start = PLAIN if plan.is_plain else ""
+    prefix = PLAIN if plan.is_plain else ""
     options = WorkerOptions(
         plan.folder,
         plan.slots,
         plan.memory_bytes,
         plan.disk_bytes,
-        tuple([f"{start}{one}" for one in reached]),
+        tuple([f"{prefix}{address}" for address in advertised]),
         note,
         plan.host,
         has_members=True,
         scrub_s=plan.scrub_s,
     )
-    leads = f", which must be forwarded to port {port} here" if plan.advertise else ""
-    note(f"serving outputs at {', '.join(map(str, reached))}{leads}, {plan.slots} tasks at a time")
+    forwarding_note = f", which must be forwarded to port {port} here" if plan.advertise else ""
+    note(f"serving outputs at {', '.join(map(str, advertised))}{forwarding_note}, {plan.slots} tasks at a time")
     if plan.tokens.secret(GROUP):
         from mrcore.distributed.pbft.worker_link import link_to_group
 
@@ -188,9 +193,10 @@ def start_worker(plan: WorkerPlan, note: Callable[[str], None], public_host: str
 
 
 def _await_coordinator(plan: WorkerPlan, note: Callable[[str], None]) -> Endpoint:
-    """Returns where a coordinator is. A scheduler may start its workers before the coordinator has a name.
+    """Waits until a coordinator's name resolves, and returns its endpoint.
 
-    One of several coordinators may be on this machine. The route to another one then gives the useful address.
+    A batch scheduler may start the workers before that name exists. A non-loopback endpoint is preferred: one of
+    several coordinators may be local, and only the route to another reveals this machine's external address.
     """
     start = time.monotonic()
     is_noted = False
@@ -215,15 +221,15 @@ def _await_coordinator(plan: WorkerPlan, note: Callable[[str], None]) -> Endpoin
         time.sleep(_NAME_PAUSE_S)
 
 
-def chosen_data_port(given: int | None = None) -> int | None:
-    """Returns the data port that an option or ``$MRCORE_DATA_PORT`` names; None if neither does.
+def chosen_data_port(option: int | None = None) -> int | None:
+    """Returns the data port set by ``--data-port`` or else ``$MRCORE_DATA_PORT``, or None if neither is set.
 
     Raises:
-        UsageError: it is no number of a port.
+        UsageError: the value is not a valid port number.
     """
-    text = os.environ.get("MRCORE_DATA_PORT", "") if given is None else str(given)
+    text = os.environ.get("MRCORE_DATA_PORT", "") if option is None else str(option)
     if text and not (text.isascii() and text.isdigit() and len(text) <= 5 and 0 < int(text) < 1 << 16):
-        name = "MRCORE_DATA_PORT" if given is None else "--data-port"
+        name = "MRCORE_DATA_PORT" if option is None else "--data-port"
         raise UsageError(f"invalid {name}: {text!r}: write a port from 1 to 65535")
     return int(text) if text else None
 
@@ -237,14 +243,14 @@ def open_data_port(
     is_plain: bool = False,
     or_next: bool | None = None,
 ) -> tuple[SegmentServer, int]:
-    """Returns a data port, and its number.
+    """Opens a data port, and returns its server and its port number.
 
     Args:
-        folder: of the worker, with its certificate.
-        family: of the network's addresses.
-        host: where it listens; empty: everywhere.
-        number: that it should have.
-        is_plain: without TLS.
+        folder: the worker's directory, which contains its certificate.
+        family: the address family.
+        host: the address to listen on, or empty for all interfaces.
+        number: the preferred port number.
+        is_plain: serve without TLS.
         or_next: see :func:`mrcore.net.listener.open_endpoint`.
     """
     listening = open_endpoint(Endpoint(family, (host, number)), or_next=or_next)
@@ -257,14 +263,14 @@ def open_data_port(
 
 
 def own_host(towards: Endpoint) -> str:
-    """Returns the address of this machine that another one sees, if nothing stands between the two.
+    """Returns the local address of the route to an endpoint, which is what the peer sees unless there is NAT.
 
     Raises:
-        MrcoreError: there is no way to it.
+        MrcoreError: there is no route to the endpoint.
     """
     with socket.socket(towards.family, socket.SOCK_DGRAM) as probe:
         try:
-            probe.connect(towards.place)  # of a datagram socket: nothing is sent
+            probe.connect(towards.place)  # connecting a datagram socket sends nothing
         except OSError as error:
             raise MrcoreError(f"no route to another machine: {towards}: {error.strerror}: check the network") from error
         return str(probe.getsockname()[0])

@@ -1,4 +1,4 @@
-"""Keeps the contexts of the steps that run here, so that a step of thousands of tasks has its own read once."""
+"""Caches decoded step contexts, so that a step with thousands of tasks reads its context only once."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ CONTEXTS_MAX = 16
 
 
 class IndexedStepContext:
-    """What a context says: see :class:`mrcore.distributed.sent_tasks.StepContext`.
+    """A :class:`mrcore.distributed.sent_tasks.StepContext` with its files and inputs indexed for lookup.
 
     Attributes:
-        host, folder, trace, modules, attachments, values, sources: as there.
-        files: by the last part of their names.
-        inputs: by their paths in spans.
+        host, folder, trace, modules, attachments, values, sources: copied from the context.
+        files: the driver's files, by base name.
+        inputs: the input files, by their path in spans.
     """
 
     def __init__(self, context: StepContext) -> None:
@@ -32,15 +32,15 @@ class IndexedStepContext:
         self.sources = context.sources
         self.values = context.values
         self.modules: tuple[SentModule, ...] = context.modules
-        self.files: dict[bytes, SentFile] = {os.path.basename(one.name): one for one in context.files}
-        self.inputs: dict[bytes, SentInput] = {one.path: one for one in context.inputs}
+        self.files: dict[bytes, SentFile] = {os.path.basename(file.name): file for file in context.files}
+        self.inputs: dict[bytes, SentInput] = {file.path: file for file in context.inputs}
 
 
 class StepContextCache:
-    """See the module. It keeps those that were used last.
+    """An LRU cache of decoded step contexts.
 
     Args:
-        blobs: has them.
+        blobs: the store that contains the encoded contexts.
     """
 
     def __init__(self, blobs: BlobStore) -> None:
@@ -48,7 +48,7 @@ class StepContextCache:
         self._known: dict[str, IndexedStepContext] = {}
 
     def get(self, name: str) -> IndexedStepContext:
-        """Returns a context whose blob is there. Raises msgspec.DecodeError if that is none."""
+        """Returns the context in a downloaded blob. Raises msgspec.DecodeError if the blob is not a context."""
         context = self._known.pop(name, None) or IndexedStepContext(decode_context(self._blobs.read(name)))
         self._known[name] = context
         if len(self._known) > CONTEXTS_MAX:

@@ -1,7 +1,7 @@
-"""What a worker says of itself in heartbeats, because it has no port for metrics: its transfers, and its disk.
+"""The transfer and disk statistics that a worker sends in heartbeats, because it has no metrics port.
 
-Counts are totals of one generation, so a heartbeat that is lost or comes twice does no harm. They begin anew with each
-generation, because a new coordinator would otherwise take all that a worker has ever done for news.
+Counts are cumulative within a generation, so a lost or duplicated heartbeat does no harm. They restart with each
+generation, because a new coordinator would otherwise count the worker's whole history as new.
 """
 
 from __future__ import annotations
@@ -15,29 +15,29 @@ if TYPE_CHECKING:
 
 
 class ToldCounts:
-    """See the module.
+    """Computes the counters and the disk usage for a worker's heartbeats.
 
     Args:
-        counts: of the worker's data port and fetchers.
-        disk: the budget of its files, which has a file on the same disk.
+        counts: the counters of the worker's data port and fetchers.
+        disk: the worker's disk budget, whose file identifies the file system to measure.
     """
 
     def __init__(self, counts: TransferCounts, disk: DiskBudget) -> None:
         self._counts = counts
         self._disk = disk
         self._told: dict[str, int] = {}
-        self._before: dict[str, int] = {}  # what earlier generations have told
+        self._before: dict[str, int] = {}  # the totals that earlier generations reported
 
     def tell(self, *, anew: bool) -> tuple[dict[str, int], tuple[int, int]]:
-        """Returns the fields ``counts`` and ``disk`` of the next heartbeat; with ``anew``, a generation begins."""
+        """Returns the counters and the (used, free) disk bytes for a heartbeat. ``anew`` starts a new generation."""
         self._before = self._told if anew else self._before
         self._told = self._counts.totals()
         counts = {name: total - self._before.get(name, 0) for name, total in self._told.items()}
-        held = max(0, self._disk.held)
+        used_bytes = max(0, self._disk.held)
         limit = self._disk.limit
         try:
-            found = os.statvfs(self._disk.path)
-            room = min(found.f_bavail * found.f_frsize, 1 << 62)
-        except OSError:  # nothing depends on this number
-            room = 0
-        return counts, (held, room if limit is None else max(0, min(room, limit - held)))
+            stats = os.statvfs(self._disk.path)
+            free_bytes = min(stats.f_bavail * stats.f_frsize, 1 << 62)
+        except OSError:  # the number is only informational
+            free_bytes = 0
+        return counts, (used_bytes, free_bytes if limit is None else max(0, min(free_bytes, limit - used_bytes)))

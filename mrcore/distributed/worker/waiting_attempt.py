@@ -1,4 +1,4 @@
-"""An attempt that a coordinator has started here, while files that it needs are on their way."""
+"""The state of an attempt that the coordinator has started on this worker, while its inputs are being fetched."""
 
 from __future__ import annotations
 
@@ -23,25 +23,25 @@ if TYPE_CHECKING:
 
 
 def missing_in(attempts: Iterable[WaitingAttempt]) -> dict[tuple[str, int], dict[int, None]]:
-    """Returns what :meth:`WaitingAttempt.missing` has for any of some attempts."""
-    found: dict[tuple[str, int], dict[int, None]] = {}
+    """Returns the tasks whose outputs any of the attempts still has to locate, by step and stage."""
+    missing: dict[tuple[str, int], dict[int, None]] = {}
     for waiting in attempts:
-        for where, tasks in waiting.missing().items():
-            found.setdefault(where, {}).update(dict.fromkeys(tasks))
-    return found
+        for stage, tasks in waiting.missing().items():
+            missing.setdefault(stage, {}).update(dict.fromkeys(tasks))
+    return missing
 
 
 class WaitingAttempt:
-    """An attempt that was started, and whose files are not all here.
+    """An attempt that is waiting for its input files.
 
     Attributes:
-        task: what the driver has sent.
-        spec: exists once the context is here, because it refers to that.
-        early_inputs: the outputs that were announced before the context came; None: it has come.
-        blobs: how many blobs it waits for.
-        outputs: by name, the outputs of earlier steps that it waits for.
-        runs: by task, those of its own step that are here.
-        coming: names of tasks whose outputs are being fetched.
+        task: the task as the driver sent it.
+        spec: the decoded spec. It is set once the context has arrived, because it refers to the context's values.
+        early_inputs: the outputs announced before the context arrived, or None after that.
+        blobs: the number of blobs that the attempt is waiting for.
+        outputs: the outputs of earlier steps that it is waiting for, by name.
+        runs: the map outputs to merge that have arrived, by task name.
+        coming: the names of the tasks whose outputs are being fetched.
     """
 
     def __init__(self, start: wire.StartAttempt) -> None:
@@ -55,7 +55,7 @@ class WaitingAttempt:
         self.coming: set[str] = set()
 
     def take_context(self, context: IndexedStepContext) -> list[InputFile]:
-        """Finds out what the attempt needs; returns the outputs that were announced so far."""
+        """Decodes the spec and determines the needed inputs. Returns the outputs that were announced so far."""
         self.spec = decode_with_values(self.task.spec, context.values)
         self.outputs = {os.path.basename(need.name): need for need in needs_of(self.spec)}
         announced = self.early_inputs or []
@@ -64,26 +64,26 @@ class WaitingAttempt:
 
     @property
     def is_ready(self) -> bool:
-        """Whether all that it needs is here."""
+        """Whether all inputs have arrived."""
         return not self.blobs and not self.outputs and len(self.runs) == self.task.run_count
 
     def missing(self) -> dict[tuple[str, int], list[int]]:
-        """Returns the tasks whose outputs it waits for and has no place of, by step and stage."""
-        found: dict[tuple[str, int], list[int]] = {}
+        """Returns the tasks whose outputs are needed but not being fetched, by step and stage."""
+        missing: dict[tuple[str, int], list[int]] = {}
         for name in self.outputs:
             output = parse_attempt(f"{name.decode()}.0")
             if output.task_name not in self.coming:
-                found.setdefault((output.job, output.stage), []).append(output.task)
+                missing.setdefault((output.job, output.stage), []).append(output.task)
         if self.early_inputs is None and self.task.runs is not None:
             step, stage = self.task.runs
             names = [(number, task_name(step, stage, number)) for number in range(self.task.run_count)]
-            found.setdefault((step, stage), []).extend(
+            missing.setdefault((step, stage), []).extend(
                 [number for number, name in names if name not in self.runs and name not in self.coming]
             )
-        return {where: tasks for where, tasks in found.items() if tasks}
+        return {stage_key: tasks for stage_key, tasks in missing.items() if tasks}
 
     def portion_of(self, output: AttemptId) -> Portion | None:
-        """Returns what it reads of an output; None: it does not read the output."""
+        """Returns the partition and key range that the attempt reads of an output, or None if it reads none."""
         if self.early_inputs is None and self.task.runs == (output.job, output.stage):
             partition = self.spec.partition
         elif (need := self.outputs.get(output.task_name.encode())) is not None:
