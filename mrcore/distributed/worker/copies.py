@@ -64,14 +64,14 @@ class OutputCopies:
             return
         if step not in self._fetchers:
 
-            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+            def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
                 self._place.loop.soon(lambda: self._hear(step, event))
 
             self._fetchers[step] = Fetcher(
                 self._folder,
                 step,
                 message.key.key,
-                tell,
+                on_event,
                 tls=self._place.tls,
                 disk=self._place.disk,
                 shares=_SHARES,

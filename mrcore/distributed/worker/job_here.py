@@ -248,7 +248,10 @@ class JobHere:
         # The context counts as a pending blob until any dataset parts that have moved are located.
         remote_references = [file.remote for file in input_files if file and file.remote]
         finish_context = functools.partial(self._go_on, attempt, functools.partial(self._take_blob, name=b"", blob=""))
-        finish_context() if self._place.parts is None else self._place.parts.seek(remote_references, finish_context)
+        if self._place.parts is None:
+            finish_context()
+        else:
+            self._place.parts.seek(remote_references, finish_context)
 
     def _take_sources(self, attempt: AttemptId, blob: str, error: MrcoreError | None) -> None:
         """Loads the job's message sources from their memory-only blob, or fails the attempt if that is lost."""
@@ -288,14 +291,14 @@ class JobHere:
         if step not in self._fetchers:
             place = self._place
 
-            def tell(event: Fetched | ReportLost | MrcoreError) -> None:
+            def on_event(event: Fetched | ReportLost | MrcoreError) -> None:
                 place.loop.soon(lambda: self._hear(step, event))
 
             self._fetchers[step] = Fetcher(
                 self.folder,
                 step,
                 self._keys.get(step, bytes(32)),
-                tell,
+                on_event,
                 tls=place.tls,
                 disk=place.disk,
                 hedge=hedge,
