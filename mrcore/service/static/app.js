@@ -1,4 +1,4 @@
-// The dashboard: its frame, who is signed in, whether the service is there, and which page is shown.
+// The dashboard's shell: the signed-in user, the connection status, and routing to pages.
 
 import { html, render, useErrorBoundary, useLayoutEffect, useRef, useState } from "./vendor/htm-preact.js";
 import { ClusterPage } from "./cluster/cluster.js";
@@ -15,7 +15,7 @@ import { StreamList } from "./streams/list.js";
 import { StreamPage } from "./streams/stream.js";
 import { ViewList, ViewPage } from "./views.js";
 
-/** For each page: what shows it, what shows one of its things, and under which name in the bar it stands. */
+/** For each page: its list component, its detail component, and its section in the navigation bar. */
 const PAGES = new Map([
   ["jobs", [JobList, JobPage]],
   ["submit", [SubmitPage, null, "jobs"]],
@@ -35,7 +35,7 @@ function App() {
   const [main, isFirst, leaving] = [useRef(), useRef(true), useDeed()];
   useNews("link", setState);
   useLayoutEffect(() => {
-    // A screen reader has to learn that the page is another one.
+    // Move the focus, so that a screen reader announces the new page.
     if (!isFirst.current) main.current.focus({ preventScroll: true });
     isFirst.current = false;
     scrollTo(0, 0);
@@ -68,7 +68,8 @@ function Guarded({ page, ...given }) {
 
 function NoPage() {
   return html`<h1>No such page</h1>
-    <div class="card"><${Empty} title="There is no page at this address."><a href="#/jobs">Go to the jobs</a><//></div>`;
+    <div class="card"><${Empty}
+      title="There is no page at this address."><a href="#/jobs">Go to the jobs</a><//></div>`;
 }
 
 render(html`<${App} />`, document.getElementById("app"));

@@ -1,4 +1,4 @@
-// Where jobs run: hosts and workers, who waits for what, the coordinators, the ring, and who holds which data.
+// The cluster page: hosts, workers, jobs and why they wait, coordinators, the ring, and dataset placement.
 
 import { html } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -91,7 +91,8 @@ function Hosts({ cluster, workers }) {
     Term: log?.term, View: log?.view,
   };
   return html`<div class="card padded"><${Facts} facts=${facts} large /></div>
-    ${Object.entries(cluster.missing).map(([name, why]) => html`<${Notice} tone="warn">No data for ${name}: ${why}<//>`)}
+    ${Object.entries(cluster.missing).map(([name, why]) =>
+      html`<${Notice} tone="warn">No data for ${name}: ${why}<//>`)}
     ${!hosts.length && html`<div class="card"><${Empty} title="No workers.">Start one
       with <code>mrcore worker --coordinator ${cluster.coordinator}</code>.<//></div>`}
     <${Listing} title="Jobs of the cluster" columns=${JOBS} rows=${cluster.jobs} />

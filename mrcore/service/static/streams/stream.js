@@ -1,4 +1,4 @@
-// One stream: whether it keeps up, which operator holds it back, how far each input is read, and what it has printed.
+// The page of one stream: its lag, bottleneck, source offsets and log.
 
 import { html, useEffect, useState } from "../vendor/htm-preact.js";
 import { useAnswer } from "../shared/answers.js";
@@ -94,7 +94,7 @@ function Inputs({ title, columns, rows, stream }) {
       ${rows.length} of ${count(stream.partition_count)}, as of the last epoch</span>`} />`;
 }
 
-/** One figure over the last two minutes. */
+/** Charts one value over the last two minutes. */
 function Recent({ series, name, ...chart }) {
   const start = Date.parse(series.at(-1).at) - SPAN_MS;
   const points = series
@@ -119,7 +119,8 @@ function Heading({ stream, path, me, changed }) {
         ${runs && html`<${Careful} label="Drain" question="Drain this stream?" yes="Drain the stream"
           act=${() => post("drain")}>It reads the available input, closes all windows, and ends permanently.<//>`}
         ${isEnding && html`<${Careful} label="Kill" question="Kill this stream?" yes="Kill the stream"
-          act=${() => post("stop?kill=true")}>It is marked as crashed. Its output stays exactly-once when it resumes.<//>`}
+          act=${() =>
+            post("stop?kill=true")}>It is marked as crashed. Its output stays exactly-once when it resumes.<//>`}
         ${!alive && html`<${Careful} label="Delete" question="Delete this stream?" yes="Delete the stream"
           act=${() => deed.run(() => send("DELETE", path).then(() => location.assign("#/streams")))}>
           The service deletes its entry and its log. Its state and its output are kept.<//>`}</div>`}</div>
@@ -173,7 +174,7 @@ function Processes({ processes }) {
       rows=${processes} />`;
 }
 
-/** A log that cannot be read stays as it was, because the page says already what is wrong with the service. */
+/** Shows the end of a stream's log. Fetch errors are ignored, since the page already reports service failures. */
 function Log({ url, state, follows }) {
   const [text, setText] = useState("");
   useEffect(() => {
