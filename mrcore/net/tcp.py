@@ -1,21 +1,21 @@
-"""A connection to another machine, inside TLS: it queues bytes, never blocks, and knows how it ended.
+"""A non-blocking TCP connection with optional TLS, which queues outgoing bytes and records how it ended.
 
-It has the methods of :class:`mrcore.net.unix.LocalConnection`, and a poll(2) loop uses it in the same
-way. A loop that is told of POLLOUT calls ``go_on``; when it is told of anything else, it calls ``receive`` until that
-returns None, or no bytes at the end.
+It has the methods of :class:`mrcore.net.unix.LocalConnection`, and a poll(2) loop uses it in the same way. On POLLOUT,
+the loop calls ``go_on``. On any other event, it calls ``receive`` until that returns None, or empty bytes at the end of
+the stream.
 
-**How a connection ends** decides what a coordinator may conclude, so look at ``end`` when ``receive`` has returned no
-bytes. ``ORDERLY``: the process at the other end has closed it, or has ended, even if it was killed, because then its
-kernel closes the connection in order. What it ran is over. After any other end, the process may live and come back
-until its lease is over. That may also be said of a process that was killed: if it had not read all that had come, its
-kernel resets the connection. This holds if
+**How a connection ends** determines what a coordinator may conclude, so check ``end`` after ``receive`` has returned
+empty bytes. ``ORDERLY`` means that the peer process closed the connection or exited, so its attempts are over. That
+includes a killed process, whose kernel closes the connection cleanly. After any other end, the process may be alive and
+reconnect until its lease expires. A killed process can also fall into this case: if it had unread data, its kernel
+resets the connection. These conclusions hold only if
 
-- a process that will come back calls ``abort``, which the other side sees as a reset, and never ``close``;
-- no child process inherits the descriptor, as a plain ``fork`` would have it;
-- no proxy stands between the machines, because it may close in order when it has only lost the other side.
+- a process that intends to reconnect calls ``abort``, which the peer sees as a reset, and never ``close``;
+- no child process inherits the descriptor, as it would after a plain ``fork``;
+- there is no proxy between the machines, because it may close cleanly when it has merely lost the other side.
 
-**A loop must read what comes.** The kernel ends a connection when the other machine does not answer for as long as the
-lease, and also when its process takes nothing for so long.
+**The loop must keep reading.** The kernel closes a connection when the other machine is silent for the length of the
+lease, and also when its process reads nothing for that long.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 RECEIVE_BYTES = 1 << 18
 QUEUE_BYTES_MAX = 512 << 20
-"""Most bytes that wait for a peer that reads none, as on a Unix socket."""
+"""The limit on bytes queued for a peer that is not reading, the same as for Unix sockets."""
 
 LEASE_S = 10.0
 _KEEPALIVE_S = 3
@@ -55,7 +55,7 @@ class End(enum.Enum):
 
 
 def set_options(link: socket.socket, lease_s: float) -> None:
-    """Makes a TCP connection quick, and has the kernel give it up when the other machine is silent for ``lease_s``."""
+    """Makes a socket non-blocking, disables Nagle's algorithm, and sets it to time out after ``lease_s`` of silence."""
     link.setblocking(False)
     link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     link.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -65,19 +65,18 @@ def set_options(link: socket.socket, lease_s: float) -> None:
 
 
 class TcpConnection:
-    """One connection, dialled or accepted.
+    """A non-blocking TCP connection, outgoing or accepted, with a send queue.
 
     Args:
-        link: a connected socket with :func:`set_options`, which belongs to this object from now on.
-        watch: called with the descriptor and the poll(2) events to wait for from now on; 0: none, because the
-            descriptor is about to be closed.
-        tls: our side of TLS; None: none, which only data ports and connections within a machine may have.
+        link: a connected socket, configured by :func:`set_options`. This object takes ownership.
+        watch: called with the descriptor and the poll(2) events to wait for, or with 0 before it is closed.
+        tls: our side of TLS, or None. Only data ports and connections within a machine may go without TLS.
 
     Attributes:
         fd: the descriptor.
-        end: how the connection has ended; None: it has not.
-        error: what the peer did wrong, if the end is GARBLED.
-        received: bytes that have come from the network.
+        end: how the connection ended, or None while it is open.
+        error: the peer's protocol violation, if the end is GARBLED.
+        received: the number of bytes received from the network.
     """
 
     def __init__(self, link: socket.socket, watch: Callable[[int, int], None], tls: TlsFilter | None = None) -> None:
@@ -88,48 +87,51 @@ class TcpConnection:
         self._link = link
         self._watch = watch
         self._tls = tls
-        self._queue = bytearray()  # bytes of the protocol
-        self._sealed: bytes | bytearray = b""  # the next ones as they go over the network
+        self._queue = bytearray()  # plaintext waiting to be sent
+        self._sealed: bytes | bytearray = b""  # the next bytes for the socket, already encrypted
         self._closing = False
         self._watched = select.POLLIN
         watch(self.fd, select.POLLIN)
-        self.go_on()  # TLS may have something to say
+        self.go_on()  # a TLS client sends the first message
 
     def hosts(self) -> tuple[str, str] | None:
-        """Returns the IP addresses of this end and of the other one; None if the connection has none, or has ended."""
+        """Returns the local and remote IP addresses, or None if the connection is not over IP or has ended."""
         if self._link.family not in (socket.AF_INET, socket.AF_INET6):
             return None
         try:
-            here = self._link.getsockname()[0]
-            there = self._link.getpeername()[0]
+            local = self._link.getsockname()[0]
+            remote = self._link.getpeername()[0]
         except OSError:
             return None
-        return here.removeprefix("::ffff:"), there.removeprefix("::ffff:")
+        return local.removeprefix("::ffff:"), remote.removeprefix("::ffff:")
 
     @property
     def binding(self) -> bytes | None:
-        """What both sides put into their proofs, the listener's certificate; None: TLS has not agreed on keys yet."""
+        """The hash of the listener's certificate, which both proofs cover, or None during the TLS handshake."""
         return UNBOUND if self._tls is None else self._tls.binding
 
     @property
     def waiting(self) -> int:
-        """Bytes that the other side has still to take."""
+        """The number of queued bytes that have not been sent yet."""
         return len(self._queue) + len(self._sealed)
 
     def send(self, data: bytes) -> None:
-        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        """Queues bytes for sending. Raises OSError if the connection has ended or the queue is full.
+
+        Implements :class:`mrcore.executors.coordinator.session.Connection`.
+        """
         if self.end is not None or self._closing:
             raise BrokenPipeError
         if len(self._queue) + len(data) > QUEUE_BYTES_MAX:
             self._queue.clear()
             self.end = End.SILENT
-            self.abort()  # at once: it may go on to take a byte now and then, and the queue is large
+            self.abort()  # do not wait for a timeout: the peer may read an occasional byte, and the queue is large
             raise OSError("a worker does not read from its connection")
         self._queue += data
         self._push()
 
     def receive(self, size_max: int = RECEIVE_BYTES) -> bytes | None:
-        """Returns the bytes that have come; empty at the end of the stream, None if there are none now."""
+        """Returns the received bytes: empty at the end of the stream, or None if nothing is available yet."""
         if self._link.fileno() < 0:
             return b""
         try:
@@ -145,21 +147,21 @@ class TcpConnection:
         return data if self._tls is None or not data else self._decrypted(self._tls, data)
 
     def go_on(self) -> None:
-        """Sends queued bytes, because the other side takes some again."""
-        with contextlib.suppress(OSError):  # `receive` will tell
+        """Sends as many queued bytes as the socket accepts. Call it on POLLOUT."""
+        with contextlib.suppress(OSError):  # `receive` reports the error
             self._push()
 
     def move(self, watch: Callable[..., None]) -> None:
-        """Leaves the loop that has watched the connection. Another one watches it when somebody says so there.
+        """Unregisters the connection from its event loop. The caller must register it with the new loop.
 
         Args:
-            watch: of the other loop.
+            watch: the ``watch`` function of the new loop.
         """
         self._watch(self.fd, 0)
         self._watch = watch
 
     def close(self) -> None:
-        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        """Closes the connection cleanly, after the queued bytes have been sent."""
         self._closing = True
         if self.end is not None:
             self._let_go()
@@ -167,7 +169,7 @@ class TcpConnection:
             self._await_room()
 
     def abort(self) -> None:
-        """Breaks the connection off. The other side sees a reset, not an end; bytes in the queue are lost."""
+        """Closes the connection with a reset instead of a clean shutdown. Queued bytes are lost."""
         if self._link.fileno() >= 0:
             self._link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET)
         self._let_go()
@@ -179,6 +181,7 @@ class TcpConnection:
             self._link.close()
 
     def _decrypted(self, tls: TlsFilter, data: bytes) -> bytes | None:
+        """Returns the plaintext: None if no TLS record is complete yet, or empty bytes after a TLS error."""
         try:
             plain = tls.decrypt(data)
         except (AuthenticationError, ProtocolError) as error:
@@ -189,7 +192,7 @@ class TcpConnection:
         return plain or (None if self.error is None else b"")
 
     def _push(self) -> None:
-        """Sends until the system takes no more, and then waits until it does.
+        """Sends until the queue is empty or the socket would block, then updates the events to wait for.
 
         Raises:
             OSError: the connection has ended.
@@ -208,10 +211,10 @@ class TcpConnection:
             self._await_room()
 
     def _seal(self) -> bool:
-        """Takes the next bytes to send out of the queue. Returns whether there are any."""
+        """Fills ``_sealed`` with pending TLS output or the next encrypted chunk. Returns whether there is any."""
         tls = self._tls
-        if tls is not None and (waiting := tls.take()):
-            self._sealed = waiting
+        if tls is not None and (tls_output := tls.take()):
+            self._sealed = tls_output
             return True
         if not self._queue or self.binding is None:
             return False
@@ -223,19 +226,20 @@ class TcpConnection:
         return True
 
     def _await_room(self) -> None:
+        """Waits for POLLOUT only while bytes are pending, and completes a close once all are sent."""
         if self._closing and not (self._queue or self._sealed):
             self._let_go()
-        wanted = select.POLLIN | (select.POLLOUT if self._sealed else 0)
-        if self._closing and self._sealed:  # nobody reads from it any more, so what comes must not wake the loop
-            wanted = select.POLLOUT
-        if wanted != self._watched and self._link.fileno() >= 0:
-            self._watched = wanted
-            self._watch(self.fd, wanted)
+        mask = select.POLLIN | (select.POLLOUT if self._sealed else 0)
+        if self._closing and self._sealed:  # no more reads, so incoming data must not wake the loop
+            mask = select.POLLOUT
+        if mask != self._watched and self._link.fileno() >= 0:
+            self._watched = mask
+            self._watch(self.fd, mask)
 
     def _note(self, error: OSError) -> None:
-        """Notes how the connection has ended. Only the first error tells, because the kernel reports it only once.
+        """Sets ``end`` from a socket error. Only the first error counts, since the kernel reports the cause once.
 
-        A broken pipe means that the other side had closed before we sent: an orderly end.
+        A broken pipe means that the peer had closed before we sent, which is an orderly end.
         """
         if self.end is None:
             broken = (ConnectionResetError, ConnectionAbortedError, ConnectionRefusedError)

@@ -1,11 +1,11 @@
-"""TLS 1.3 as a filter between the bytes of a network and those of the protocol, without a socket.
+"""TLS 1.3 as an in-memory filter between ciphertext and plaintext, without a socket.
 
-:mod:`mrcore.net.tcp` puts it on a connection. No authority vouches for a certificate. Instead, both sides
-put its hash, the *binding*, into their proofs (:mod:`mrcore.wire.handshake`), so nobody else can pass for the listener.
+:mod:`mrcore.net.tcp` applies it to a connection. No authority verifies the certificate. Instead, both sides include its
+hash, the *binding*, in their proofs (:mod:`mrcore.wire.handshake`), so an attacker cannot impersonate the listener.
 
-There are no session tickets, so each connection has fresh keys and a listener keeps nothing of the last one. TLS 1.3
-has neither compression nor renegotiation. The end of a stream needs no word of TLS: frames have lengths, and a process
-that was killed cannot say that it ends.
+There are no session tickets, so each connection has fresh keys and a listener keeps no session state. TLS 1.3 has
+neither compression nor renegotiation. ``close_notify`` is not required: frames have lengths, and a killed process could
+not send it.
 """
 
 from __future__ import annotations
@@ -16,40 +16,40 @@ import ssl
 from mrcore.errors import AuthenticationError, ProtocolError, UsageError
 from mrcore.net.port_tls import binding_of, tls_context
 
-_RECORD_BYTES = 1 << 14  # most bytes that one record of TLS holds
+_RECORD_BYTES = 1 << 14  # the maximum payload of a TLS record
 _PIN = re.compile(r"sha256:([0-9a-f]{64})")
 
 
 def parse_pin(text: str) -> bytes:
-    """Returns the binding that ``--pin`` names.
+    """Parses the value of ``--pin`` and returns the certificate hash.
 
     Raises:
-        UsageError: it is none.
+        UsageError: the text is not a valid pin.
     """
-    found = _PIN.fullmatch(text.lower().replace(":", "").replace("sha256", "sha256:", 1))
-    if found is None:
+    match = _PIN.fullmatch(text.lower().replace(":", "").replace("sha256", "sha256:", 1))
+    if match is None:
         raise UsageError(f"not a pin: {text!r}: write 'sha256:' and 64 hexadecimal digits, as the coordinator does")
-    return bytes.fromhex(found[1])
+    return bytes.fromhex(match[1])
 
 
 def listener_context() -> ssl.SSLContext:
-    """Returns what all connections of one listener share, without a certificate yet."""
+    """Returns a TLS server context, without a certificate yet."""
     context = tls_context(ssl.PROTOCOL_TLS_SERVER)
     context.num_tickets = 0
     return context
 
 
 class TlsFilter:
-    """One side of one connection.
+    """Encrypts and decrypts the bytes of one TLS connection, without doing I/O.
 
     Args:
-        context: of :class:`mrcore.net.certificates.Certificate`, or from
+        context: from a :class:`mrcore.net.certificates.Certificate`, or from
             :func:`mrcore.net.port_tls.dialler_context`.
-        binding: of our certificate, if we listen; None: we dial, and learn it.
-        pin: the binding that a dialler expects; None: any.
+        binding: the hash of our certificate on the server side, or None on the client side.
+        pin: the certificate hash that a client requires, or None to accept any.
 
     Attributes:
-        binding: SHA-256 of the listener's certificate; None as long as the two sides have not agreed on keys.
+        binding: SHA-256 of the listener's certificate, or None until the TLS handshake is complete.
     """
 
     def __init__(self, context: ssl.SSLContext, binding: bytes | None = None, pin: bytes | None = None) -> None:
@@ -59,15 +59,15 @@ class TlsFilter:
         self._incoming = ssl.MemoryBIO()
         self._outgoing = ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=binding is not None)
-        self._agree()  # a dialler speaks first
+        self._agree()  # on the client side, this produces the ClientHello
 
     def decrypt(self, data: bytes) -> bytes:
-        """Takes bytes from the network and returns all of the protocol's that they complete.
+        """Consumes bytes from the network, and returns all plaintext that is now available.
 
-        Nothing that could be returned stays inside, so poll(2) knows of everything that is still to be read.
+        No plaintext stays buffered, so poll(2) on the socket detects everything that remains to be read.
 
         Raises:
-            ProtocolError: the peer does not speak TLS 1.3, or somebody has changed bytes.
+            ProtocolError: the peer does not use TLS 1.3, or the data was altered.
             AuthenticationError: the certificate is not the one that was pinned.
         """
         self._incoming.write(data)
@@ -84,15 +84,15 @@ class TlsFilter:
         return b"".join(pieces)
 
     def encrypt(self, data: bytes | bytearray) -> None:
-        """Encrypts bytes of the protocol. The keys must be agreed on."""
+        """Encrypts plaintext, which :meth:`take` then returns. The TLS handshake must be complete."""
         self._tls.write(data)
 
     def take(self) -> bytes:
-        """Returns what must be sent to the other side, and forgets it. That may be something after each call."""
+        """Removes and returns the bytes to send to the peer. Any other method may produce some."""
         return self._outgoing.read()
 
     def _agree(self) -> bool:
-        """Goes on to agree on keys. Returns whether that is done."""
+        """Advances the TLS handshake and returns whether it is complete. On completion, checks the pin."""
         try:
             self._tls.do_handshake()
         except ssl.SSLWantReadError:
@@ -109,5 +109,5 @@ class TlsFilter:
 
 
 def _error(error: ssl.SSLError) -> ProtocolError:
-    why = (error.reason or "").replace("_", " ").lower()
-    return ProtocolError(f"the TLS 1.3 handshake failed ({why}): check address and port")
+    cause = (error.reason or "").replace("_", " ").lower()
+    return ProtocolError(f"the TLS 1.3 handshake failed ({cause}): check address and port")

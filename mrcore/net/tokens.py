@@ -1,29 +1,28 @@
 """The tokens of a cluster: who may join it as a worker, and who may submit jobs to it.
 
-A *join* token lets a worker in. A *submit* token lets a driver in, which runs code on all workers, so it is the
-stronger one. A *peer* token lets another coordinator of the same cluster in, which gets all that this one has. Each has
-256 random bits and a prefix that tells its kind, so that a wrong one is refused before it is used. The prefix belongs
-to the secret that :mod:`mrcore.wire.handshake` proves.
+A *join* token admits a worker. A *submit* token admits a driver, which runs code on all workers, so it is more
+powerful. A *peer* token admits another coordinator of the same cluster, which gets all of this coordinator's state.
+Each has 256 random bits and a prefix that names its kind, so that a token of the wrong kind is rejected before it is
+used. The prefix is part of the secret that :mod:`mrcore.wire.handshake` proves.
 
-A *metrics* token lets a scraper read the metrics of a coordinator, and nothing else. No file of mrcore has it: it is a
-hash of the submit token, and changes with that.
+A *metrics* token lets a scraper read the metrics of a coordinator, and nothing else. It is not stored: it is a hash of
+the submit token, and changes with it.
 
-A token is found in the first of these places that is set: the option ``--token-file F``, the variables
-``MRCORE_TOKEN_FILE`` and ``MRCORE_TOKEN``, and the file ``~/.config/mrcore/token``. It is never an argument of a
-command, because everybody on the machine can list these. A file has one token a line, and comments after ``#``. The
-coordinator's file has tokens of all kinds, and there may be two of a kind while one is replaced.
+Tokens come from the first of these that is set: the option ``--token-file F``, the variables ``MRCORE_TOKEN_FILE`` and
+``MRCORE_TOKEN``, and the file ``~/.config/mrcore/token``. A token is never a command-line argument, because all users
+of the machine can list those. A file has one token per line, and comments after ``#``. The coordinator's file has
+tokens of all kinds, and two of a kind during a rotation.
 
-If the coordinators of a cluster check each other, ``mrcore coordinator keys`` writes the files. They have three further
-lines: a *sign* key of whoever has the file, the *group* of coordinators with their public keys, and the *state* secret,
-which coordinators alone have.
+For a PBFT cluster, ``mrcore coordinator keys`` writes the files. They have three more lines: the *sign* key of the
+file's owner, the *group* of coordinators with their public keys, and the *state* secret, which only coordinators have.
 
-For the verbs ``coordinator`` and ``worker``, and for drivers:
+Coordinators, workers and drivers use this module as follows:
 
-1. Make one :class:`TokenSource` at the start, from the value of ``--token-file``, and keep it. It raises if the tokens
-   cannot be used, which is before anything listens or runs.
-2. Ask it for the tokens of a role each time a connection is made or accepted. It reads the file again when that has
-   changed, so nobody has to start again when a token is replaced.
-3. Show no token. ``repr`` of what this module returns shows none, and no error has one.
+1. Create one :class:`TokenSource` at startup from the value of ``--token-file``, and keep it. It raises if the tokens
+   are unusable, before anything listens or runs.
+2. Ask it for the tokens of a role for each new connection. It rereads the file when that has changed, so rotating a
+   token needs no restart.
+3. Never print a token. The ``repr`` of this module's objects shows none, and neither do its errors.
 """
 
 from __future__ import annotations
@@ -76,7 +75,7 @@ class Tokens:
         self._by_kind = {JOIN: join, SUBMIT: submit, PEER: peer, SIGN: sign, GROUP: group, STATE: state}
 
     def __repr__(self) -> str:
-        return f"Tokens({', '.join([f'{kind}={len(some)}' for kind, some in self._by_kind.items() if some])})"
+        return f"Tokens({', '.join([f'{kind}={len(tokens)}' for kind, tokens in self._by_kind.items() if tokens])})"
 
     def of(self, kind: str) -> tuple[bytes, ...]:
         """Returns the tokens of a kind."""
@@ -84,7 +83,7 @@ class Tokens:
 
 
 def line_of(kind: str, data: bytes) -> bytes:
-    """Returns the line with a sign key, a group or a state secret."""
+    """Encodes bytes as a line of a token file, such as a sign key, a group or a state secret."""
     return f"mrcore-{kind}-".encode() + base64.urlsafe_b64encode(data).rstrip(b"=")
 
 
@@ -94,56 +93,57 @@ def new_token(kind: str) -> bytes:
 
 
 def parse_tokens(text: bytes, where: str) -> Tokens:
-    """Returns the tokens in the text of a file or variable. Each stands on a line of its own.
+    """Parses the text of a token file or variable, with one token per line.
 
     Args:
-        where: names the place in errors, which never show what stands there.
+        where: names the source in errors, which never quote its content.
 
     Raises:
-        InputError: there is none, a line is no token, or there are too many of a kind.
+        InputError: there is no token, a line is not a token, or there are too many of a kind.
     """
-    found: dict[str, list[bytes]] = {JOIN: [], SUBMIT: [], PEER: [], SIGN: [], GROUP: [], STATE: []}
+    by_kind: dict[str, list[bytes]] = {JOIN: [], SUBMIT: [], PEER: [], SIGN: [], GROUP: [], STATE: []}
     for number, line in enumerate(text.splitlines(), 1):
-        if not (word := line.partition(b"#")[0].strip()) or word.startswith(b"mrcore-api-"):  # of the service
+        # API tokens belong to the job service.
+        if not (word := line.partition(b"#")[0].strip()) or word.startswith(b"mrcore-api-"):
             continue
         match = _TOKEN.fullmatch(word)
         if match is None or (len(match[2]) != _RANDOM_CHARACTERS and match[1] != GROUP.encode()):
-            why = "no token" if match is None else "an incomplete token"
-            raise InputError(f"{why}: line {number} of {where}: copy what 'mrcore token show' prints")
-        found[match[1].decode()].append(word)
-    for kind, tokens in found.items():
+            problem = "no token" if match is None else "an incomplete token"
+            raise InputError(f"{problem}: line {number} of {where}: copy what 'mrcore token show' prints")
+        by_kind[match[1].decode()].append(word)
+    for kind, tokens in by_kind.items():
         if len(tokens) > OF_A_KIND_MAX:
             raise InputError(f"too many {kind} tokens: {where}: remove the oldest, so that {OF_A_KIND_MAX} are left")
-    if not any(found.values()):
+    if not any(by_kind.values()):
         raise InputError(f"no token: {where}: copy what 'mrcore token show' prints where the coordinator runs")
-    return Tokens(*[tuple(some) for some in found.values()])
+    return Tokens(*[tuple(kind_tokens) for kind_tokens in by_kind.values()])
 
 
 def usual_file() -> bytes:
-    """Returns the path of the file that is read if no other place is named."""
+    """Returns the path of the default token file."""
     folder = os.environ.get("XDG_CONFIG_HOME") or os.path.expanduser("~/.config")
     return os.fsencode(os.path.join(folder, "mrcore", "token"))
 
 
 class TokenSource:
-    """Where this process has its tokens from.
+    """Provides this process's tokens, and reloads them when their file changes.
 
     Args:
-        file: the value of ``--token-file``; None: the option is not there.
+        file: the value of ``--token-file``, or None if it was not given.
 
     Raises:
-        InputError: the tokens cannot be read, others may read them, or there are none.
+        InputError: the tokens cannot be read, other users can read them, or there are none.
     """
 
     def __init__(self, file: bytes | None = None) -> None:
-        named = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
-        value = "" if named else os.environ.get(VARIABLE, "")
-        self._path = b"" if value else named or usual_file()
+        explicit_file = file or os.fsencode(os.environ.get(FILE_VARIABLE, ""))
+        value = "" if explicit_file else os.environ.get(VARIABLE, "")
+        self._path = b"" if value else explicit_file or usual_file()
         self.where = f"the variable {VARIABLE}" if value else shown(self._path)
         self._stamp = self._look()
         if value:
             self._tokens = parse_tokens(os.fsencode(value), self.where)
-        elif not named and not os.path.lexists(self._path):
+        elif not explicit_file and not os.path.lexists(self._path):
             raise InputError(
                 f"no token: {self.where}: there is no such file: make it with 'mrcore token new' for a new cluster, "
                 "else with what 'mrcore token show' prints where the coordinator runs"
@@ -163,7 +163,7 @@ class TokenSource:
         return tokens[0]
 
     def for_dialler(self, role: Role) -> bytes:
-        """Returns the token with which a worker or driver proves who it is.
+        """Returns the token with which a process of this role authenticates.
 
         Raises:
             UsageError: there are only tokens of the other kind.
@@ -173,26 +173,28 @@ class TokenSource:
         if not tokens.of(kind):
             if role is Role.PEER:
                 raise UsageError(no_peer_token(self.where))
-            other = SUBMIT if kind == JOIN else JOIN
+            other_kind = SUBMIT if kind == JOIN else JOIN
             raise UsageError(
-                f"a {role.title} needs a {kind} token, not a {other} token: {self.where}: "
+                f"a {role.title} needs a {kind} token, not a {other_kind} token: {self.where}: "
                 f"copy what 'mrcore token show --{kind}' prints where the coordinator runs"
             )
         return tokens.of(kind)[0]
 
     def for_scrapers(self) -> tuple[bytes, ...]:
-        """Returns the metrics tokens, the newest first. They tell nothing about the submit tokens."""
-        return tuple([line_of(METRICS, hmac.digest(one, b"metrics", "sha256")) for one in self._current().of(SUBMIT)])
+        """Returns the metrics tokens, the newest first. They reveal nothing about the submit tokens."""
+        return tuple(
+            [line_of(METRICS, hmac.digest(token, b"metrics", "sha256")) for token in self._current().of(SUBMIT)]
+        )
 
     def of_members(self) -> tuple[bytes, ...]:
-        """Returns the join tokens, the newest first: whoever has one of them belongs to the cluster."""
+        """Returns the join tokens, the newest first. Holding any of them proves membership of the cluster."""
         return self._current().of(JOIN)
 
     def for_listener(self) -> Mapping[Role, tuple[bytes, ...]]:
-        """Returns the tokens that a coordinator takes from diallers of each role.
+        """Returns the tokens that a coordinator accepts, by the role of the connecting process.
 
         Raises:
-            UsageError: there is none of a kind.
+            UsageError: there is no join token, or no submit token.
         """
         tokens = self._current()
         for kind in (JOIN, SUBMIT):
@@ -201,29 +203,29 @@ class TokenSource:
         return {role: tokens.of(kind) for role, kind in _KINDS.items() if tokens.of(kind)}
 
     def secret(self, kind: str) -> bytes:
-        """Returns the bytes in the line of a sign key, a group or a state secret; empty: there is none."""
-        found = self._current().of(kind)
-        word = found[0].split(b"-", 2)[2] if found else b""
-        return base64.urlsafe_b64decode(word + b"=" * (-len(word) % 4))
+        """Returns the decoded sign key, group or state secret, or empty bytes if there is none."""
+        lines = self._current().of(kind)
+        encoded = lines[0].split(b"-", 2)[2] if lines else b""
+        return base64.urlsafe_b64decode(encoded + b"=" * (-len(encoded) % 4))
 
     def digest(self) -> str:
-        """Returns a hash that is the same where the tokens are. It tells nothing about them."""
+        """Returns a hash with which processes can compare their tokens without revealing them."""
         tokens = self._current()
-        return hashlib.sha256(b"\n".join([one for kind in _KINDS.values() for one in tokens.of(kind)])).hexdigest()
+        return hashlib.sha256(b"\n".join([token for kind in _KINDS.values() for token in tokens.of(kind)])).hexdigest()
 
     def _current(self) -> Tokens:
-        """Returns the tokens, from the file if it has changed. If it cannot be read now, the last ones stay valid."""
+        """Returns the tokens, rereading the file if it has changed. If that fails, the previous tokens stay valid."""
         stamp = self._look()
         if stamp not in (None, self._stamp):
             self._stamp = stamp
             try:
                 self._tokens = parse_tokens(read_secret(self._path), self.where)
             except MrcoreError:
-                self._stamp = None  # somebody is editing it
+                self._stamp = None  # it may be being edited; retry next time
         return self._tokens
 
     def _look(self) -> tuple[int, int, int] | None:
-        """Returns what differs when the file was written anew; None: there is none, or it is a pipe."""
+        """Returns the token file's (inode, mtime, size), or None if it is missing or not a regular file."""
         try:
             status = os.stat(self._path)
         except OSError:
@@ -232,7 +234,7 @@ class TokenSource:
 
 
 def no_peer_token(where: str) -> str:
-    """Returns what to say of a file without a token for other coordinators."""
+    """Returns the error message for a token file that has no peer token."""
     return (
         f"no peer token: {where}: run 'mrcore token new --replace' on one of the coordinators' machines, "
         "and copy the file to the others"
@@ -240,7 +242,7 @@ def no_peer_token(where: str) -> str:
 
 
 def file_to_write(file: bytes | None) -> bytes:
-    """Returns the path where ``mrcore token new`` writes: the first place that is set, as for reading."""
+    """Returns the path that ``mrcore token new`` writes: ``file``, ``$MRCORE_TOKEN_FILE`` or the default file."""
     return file or os.fsencode(os.environ.get(FILE_VARIABLE, "")) or usual_file()
 
 
@@ -248,17 +250,20 @@ def make_file(path: bytes, *, replace: bool) -> None:
     """Writes a coordinator's file with a new token of each kind.
 
     Args:
-        replace: takes the place of a file that is there. Its newest join and peer tokens stay valid, behind the new
-            ones, because each worker and coordinator has to get the new one. The submit token is replaced at once.
+        replace: whether to replace an existing file. Its newest join and peer tokens stay valid after the new ones,
+            because every worker and coordinator needs time to get those. The submit token is replaced at once.
 
     Raises:
-        OutputExistsError: there is a file, or it cannot be written.
+        OutputExistsError: the file exists, or cannot be written.
         InputError: the old file cannot be used.
-        UsageError: the old one is no coordinator's.
+        UsageError: the old file has no submit token, or was written by ``mrcore coordinator keys``.
     """
     old = parse_tokens(read_secret(path), shown(path)) if replace and os.path.lexists(path) else None
-    if old is not None and old.of(GROUP):  # it has more than tokens, and nobody could make that again
-        raise UsageError(f"created by 'mrcore coordinator keys': {shown(path)}: regenerate all files with that command")
+    if old is not None and old.of(GROUP):  # it also holds keys, which could not be recreated
+        raise UsageError(
+            f"cannot replace a file created by 'mrcore coordinator keys': {shown(path)}: regenerate all files with "
+            "that command"
+        )
     if old is not None and not old.of(SUBMIT):
         raise UsageError(f"no submit token: {shown(path)}: replace the tokens where the coordinator runs")
     join, peer = [(new_token(kind), *(old.of(kind)[:1] if old else ())) for kind in (JOIN, PEER)]
@@ -276,8 +281,8 @@ def _lines(tokens: Tokens) -> Iterator[str]:
     yield from _old_and_new(tokens.of(PEER), "coordinators")
 
 
-def _old_and_new(tokens: tuple[bytes, ...], whose: str) -> Iterator[str]:
+def _old_and_new(tokens: tuple[bytes, ...], holders: str) -> Iterator[str]:
     for number, token in enumerate(tokens):
         if number:
-            yield f"# The previous token. Remove it when all {whose} have the one above:"
+            yield f"# The previous token. Remove it when all {holders} have the one above:"
         yield token.decode()

@@ -13,16 +13,15 @@ if TYPE_CHECKING:
 
 RECEIVE_BYTES = 1 << 18
 QUEUE_BYTES_MAX = 512 << 20
-"""Most bytes that wait for a worker that reads none: more than all messages to one worker together have."""
+"""The limit on bytes queued for a worker that is not reading. It exceeds the total of all messages to one worker."""
 
 
 class LocalConnection:
-    """One accepted connection.
+    """An accepted Unix socket connection with a send queue.
 
     Args:
-        peer: a non-blocking socket, which belongs to this object from now on.
-        watch: called with the descriptor and the poll(2) events to wait for from now on; 0: none, because the
-            descriptor is about to be closed.
+        peer: a non-blocking socket. This object takes ownership.
+        watch: called with the descriptor and the poll(2) events to wait for, or with 0 before it is closed.
     """
 
     def __init__(self, peer: socket.socket, watch: Callable[[int, int], None]) -> None:
@@ -36,7 +35,10 @@ class LocalConnection:
         watch(self.fd, select.POLLIN)
 
     def send(self, data: bytes) -> None:
-        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        """Sends or queues bytes. Raises OSError if the connection has ended or the queue is full.
+
+        Implements :class:`mrcore.executors.coordinator.session.Connection`.
+        """
         if not self._open or self._ending:
             raise BrokenPipeError
         if not self._queue:
@@ -49,7 +51,7 @@ class LocalConnection:
             self._watch(self.fd, select.POLLIN | select.POLLOUT)
 
     def receive(self) -> bytes | None:
-        """Returns the bytes that have come; empty at the end of the stream, None if there are none now."""
+        """Returns the received bytes: empty at the end of the stream, or None if nothing is available yet."""
         if not self._open:
             return b""
         try:
@@ -60,7 +62,7 @@ class LocalConnection:
             return b""
 
     def go_on(self) -> None:
-        """Sends queued bytes, because the other side takes some again."""
+        """Sends as many queued bytes as the socket accepts. Call it on POLLOUT."""
         try:
             while self._queue:
                 del self._queue[: self._peer.send(bytes(self._queue[:RECEIVE_BYTES]))]
@@ -74,7 +76,7 @@ class LocalConnection:
             self.abort()
 
     def close(self) -> None:
-        """See :class:`mrcore.executors.coordinator.session.Connection`."""
+        """Closes the connection after the queued bytes have been sent."""
         self._ending = True
         if not self._queue:
             self.abort()
@@ -84,7 +86,7 @@ class LocalConnection:
         if self._open:
             self._open = False
             self._watch(self.fd, 0)
-            if os.getpid() == self._pid:  # a child that the program has forked would keep the connection open
+            if os.getpid() == self._pid:  # without shutdown, a forked child would keep the connection open
                 with contextlib.suppress(OSError):
                     self._peer.shutdown(socket.SHUT_RDWR)
             self._peer.close()

@@ -1,9 +1,9 @@
 """Unix sockets of jobs: each is in a directory of its job, and open only to processes of the same user.
 
-The path of a socket may have about a hundred bytes, and that of a job's directory may have many more. So both sides
-name the socket through an open descriptor of the directory. Where a file system has no sockets, the socket is in the
-abstract namespace of Linux, under a name that is derived from the directory. Everybody can reach that, so both sides
-check the user of the other.
+A socket's path is limited to about a hundred bytes, and a job's directory may have a much longer one. So both sides
+name the socket through an open descriptor of the directory. If the file system does not support sockets, the socket is
+in Linux's abstract namespace, under a name derived from the directory. Any user can reach that namespace, so both sides
+check the peer's user ID.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ def listen(folder: bytes) -> socket.socket:
 
     Raises:
         OSError: the directory cannot be written.
-        MrcoreError: the system does not show descriptors as files.
+        MrcoreError: ``/proc`` is not mounted.
     """
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK)
     try:
@@ -61,7 +61,7 @@ def connect(folder: bytes) -> socket.socket:
     """Returns a connection to the socket in a directory.
 
     Raises:
-        OSError: nobody listens there.
+        OSError: no process is listening there.
     """
     peer = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
@@ -78,24 +78,24 @@ def connect(folder: bytes) -> socket.socket:
 
 
 def inodes_of(folder: bytes) -> list[int]:
-    """Returns the inodes of a directory and of its socket, as far as these exist. They change if one is replaced."""
-    found = []
+    """Returns the inodes of a directory and its socket, where they exist, to detect that either was replaced."""
+    inodes = []
     with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-        found.append(os.stat(folder).st_ino)
-        found.append(os.stat(os.path.join(folder, SOCKET)).st_ino)
-    return found
+        inodes.append(os.stat(folder).st_ino)
+        inodes.append(os.stat(os.path.join(folder, SOCKET)).st_ino)
+    return inodes
 
 
 def is_ours(peer: socket.socket) -> bool:
-    """Whether the process at the other end belongs to the user that this one belongs to."""
+    """Returns whether the peer process runs as the same user as this one."""
     data = peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
     _, user, _ = _CREDENTIALS.unpack(data)
     return bool(user == os.geteuid())
 
 
 def receive_with_descriptors(peer: socket.socket, size: int, count: int) -> tuple[bytes, list[int]]:
-    """Receives up to ``size`` bytes, and up to ``count`` descriptors, which programs do not inherit."""
-    data, fds, _, _ = socket.recv_fds(peer, size, count)  # which would ignore MSG_CMSG_CLOEXEC
+    """Receives up to ``size`` bytes and up to ``count`` descriptors, which are made non-inheritable."""
+    data, fds, _, _ = socket.recv_fds(peer, size, count)  # recv_fds would ignore MSG_CMSG_CLOEXEC
     for fd in fds:
         os.set_inheritable(fd, False)
     return data, fds
@@ -109,6 +109,7 @@ def _abstract_address(folder: bytes) -> bytes:
 
 @contextlib.contextmanager
 def _address(folder: bytes) -> Iterator[bytes]:
+    """Yields a short path to the directory's socket through ``/proc/self/fd``, avoiding the path length limit."""
     fd = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         yield b"/proc/self/fd/%d/%s" % (fd, SOCKET)

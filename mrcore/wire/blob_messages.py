@@ -1,7 +1,7 @@
-"""Messages by which a process gets blobs from the one that has them.
+"""Messages for pulling blobs from another process.
 
-A coordinator asks drivers for the blobs of their jobs, and workers ask the coordinator. Who needs a blob asks for piece
-after piece, so that other messages get through between them, and neither side holds much of it in memory.
+A coordinator asks drivers for the blobs of their jobs, and workers ask the coordinator. The receiver requests a blob
+piece by piece, so that other messages can pass in between, and neither side holds much of it in memory.
 """
 
 from typing import Annotated
@@ -23,7 +23,7 @@ class AskPiece(msgspec.Struct, frozen=True, array_like=True, tag="ask_piece"):
 
 
 class BlobPiece(msgspec.Struct, frozen=True, array_like=True, tag="blob_piece"):
-    """Bytes of a blob. An empty piece of a blob with bytes says that the sender does not have it."""
+    """A range of a blob. An empty piece of a non-empty blob means that the sender does not have the blob."""
 
     blob: BlobName
     offset: BlobBytes

@@ -12,14 +12,14 @@ import msgspec
 from mrcore.base.ids import AttemptId
 
 INT64_MAX = (1 << 63) - 1
-SLOTS_MAX = 4096  # slots of one worker, and so attempts that run in it at once
-RESUMED_MAX = 2 * SLOTS_MAX  # attempts that a worker goes on with: those that run, and those that have just ended
+SLOTS_MAX = 4096  # slots of one worker, and so its concurrent attempts
+RESUMED_MAX = 2 * SLOTS_MAX  # attempts that a reconnecting worker resumes: running or just ended
 BUILD_MAX = 200
 FILES_MAX = 4096  # files in one heartbeat; a worker with more names the others in the next ones
 INPUTS_MAX = 1 << 16  # inputs in one message; AddInputs brings more
 INPUTS_TOTAL_MAX = 1 << 30
 ADDRESSES_MAX = 4
-COPIES_MAX = 2  # of an output, besides that of the worker that made it
+COPIES_MAX = 2  # replicas of an output, in addition to the original
 SPEC_BYTES_MAX = 128 << 20
 COUNTERS_MAX = 2048  # counters of one attempt
 COUNTER_NAME_MAX = 256
@@ -27,10 +27,10 @@ TEXT_MAX = 8 << 10
 TRACEBACK_MAX = 64 << 10
 RESULT_BYTES_MAX = 1 << 20
 PATH_BYTES_MAX = 1 << 16
-KEYS_MAX = 4096  # jobs whose keys one message has
-SKIPS_MAX = 256  # records that one attempt is told to pass over
+KEYS_MAX = 4096  # job keys in one message
+SKIPS_MAX = 256  # records that one attempt may be told to skip
 SPANS_MAX = 4  # parts of one attempt that its worker times
-FETCHES_MAX = 60  # holders of whom a worker says how long their outputs took for one attempt
+FETCHES_MAX = 60  # source workers per attempt for which fetch times are reported
 
 # An identifier of a worker, a job or a file. It is safe in a path and in a line of a log.
 Name = Annotated[str, msgspec.Meta(min_length=1, max_length=128, pattern=r"\A[A-Za-z0-9][A-Za-z0-9._-]*\Z")]
@@ -43,7 +43,7 @@ Check = Annotated[bytes, msgspec.Meta(min_length=8, max_length=8)]  # XXH3-64, b
 Digest = Annotated[bytes, msgspec.Meta(max_length=32)]  # see mrcore.storage.outputs.output_digests; empty: not known
 Address = Annotated[str, msgspec.Meta(min_length=1, max_length=264, pattern=r"\A[!-~]+\Z")]  # HOST:PORT
 PLAIN = "plain:"
-"""Begins the address of a data port without TLS."""
+"""The address prefix of a data port without TLS."""
 Addresses = Annotated[tuple[Address, ...], msgspec.Meta(max_length=ADDRESSES_MAX)]
 Text = Annotated[str, msgspec.Meta(max_length=TEXT_MAX)]
 Traceback = Annotated[str, msgspec.Meta(max_length=TRACEBACK_MAX)]
@@ -55,13 +55,14 @@ Word = Annotated[str, msgspec.Meta(max_length=32)]
 Spans = Annotated[tuple[tuple[Word, Count, Count], ...], msgspec.Meta(max_length=SPANS_MAX)]
 """Parts of an attempt: name, start and end, in nanoseconds since the sender was told to start the attempt."""
 WorkerCounts = Annotated[dict[Word, Count], msgspec.Meta(max_length=64)]
-"""What a worker has counted in its generation, by name; a coordinator ignores names that it does not know."""
+"""A worker's counters for its current generation, by name. A coordinator ignores unknown names."""
 FIRST_BYTE_NS = (500_000, 2_000_000, 10_000_000, 50_000_000, 250_000_000, 1_000_000_000, 5_000_000_000)
-"""The count ``first_byte_N`` is of answers that took longer than N of these times, and no longer than the next one."""
+"""Histogram bounds for the time to first byte. ``first_byte_N`` counts responses that exceeded exactly N of them."""
 Holder = Annotated[str, msgspec.Meta(max_length=264)]
 Fetches = Annotated[tuple[tuple[Holder, Count, Count, Bytes, bool, Word], ...], msgspec.Meta(max_length=FETCHES_MAX)]
-"""For each holder of an attempt's inputs: its address, start and end as in spans, the bytes that came, whether another
-holder was asked for the same, too, and why something did not come; empty: all came."""
+"""For each worker from which an attempt fetched: its address, start and end as in spans, the bytes received, whether a
+request was hedged, and the error, which is empty if everything arrived.
+"""
 
 
 class Field(msgspec.Struct, frozen=True, array_like=True):
@@ -79,26 +80,27 @@ class RunningAttempt(Field, frozen=True):
 
 
 class HeldFile(Field, frozen=True):
-    """A finished output that a worker can give to others."""
+    """A finished output that a worker can serve to others."""
 
     name: Name
     size_bytes: Bytes
-    check: Check  # of all its bytes
+    check: Check  # checksum of the whole file
 
 
 class InputFile(Field, frozen=True):
-    """A file that an attempt reads, and the places that have it."""
+    """A file that an attempt reads, and the workers that hold it."""
 
     name: Name
     size_bytes: Bytes
     check: Check
-    addresses: Addresses  # of the worker that holds it, the best first; empty: it is in a file system that all share
-    copies: Annotated[tuple[Addresses, ...], msgspec.Meta(max_length=COPIES_MAX)] = ()  # those of others that have it
-    digest: Digest = b""  # of what workers have agreed on, if they have checked each other
+    addresses: Addresses  # The holder's addresses in order of preference; empty if the file is on a shared file system.
+    # The addresses of the workers that hold replicas.
+    copies: Annotated[tuple[Addresses, ...], msgspec.Meta(max_length=COPIES_MAX)] = ()
+    digest: Digest = b""  # the digest that workers agreed on, if they cross-checked the output
 
 
 class JobKey(Field, frozen=True):
-    """The key with which a worker fetches outputs of a job, and serves them. Its text does not show the key."""
+    """The key with which a worker fetches and serves the outputs of a job. Its ``repr`` hides the key."""
 
     job: Name
     key: Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
@@ -108,12 +110,10 @@ class JobKey(Field, frozen=True):
 
 
 class RecordPosition(Field, frozen=True):
-    """The name of the record on which a user's function failed, as :mod:`mrcore.engine.record_page` describes
-    it.
-    """
+    """The position of the record on which a user function failed; see :mod:`mrcore.engine.record_page`."""
 
     path: Annotated[bytes, msgspec.Meta(max_length=PATH_BYTES_MAX)]
-    offset: Bytes  # in a text, that of its first byte in the file
+    offset: Bytes  # for text, the file offset of the record's first byte
 
 
 class NoteKind(enum.Enum):

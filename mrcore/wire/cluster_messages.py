@@ -10,21 +10,23 @@ that receivers recognize duplicates.
 
 Specs and results are opaque bytes here. Outputs are named ``JOB.STAGE.TASK.ATTEMPT``.
 
-**Reconnection.** Within its lease, a worker keeps working and registers again. The attempts that it names join the new
-generation, and it sends its unacknowledged results and any Drain again. The coordinator, even after a restart, cancels
-the attempts that it does not need, and sends the inputs of the others again. An orderly close ends the worker's
-attempts at once. A child process of the driver may ignore Heard.
+**Reconnection.** Within its lease, a worker keeps working and registers again. The attempts that it lists join the new
+generation, and it resends its unacknowledged results and any Drain. The coordinator, even after a restart, cancels the
+attempts that it does not need, and resends the inputs of the others. An orderly close ends the worker's attempts at
+once. A child process of the driver may ignore Heard.
 
-**Reachability.** The coordinator probes a worker's addresses before it answers Register. If that fails it says Goodbye,
-and the worker tries again after 30 seconds. Once another machine has connected, loopback addresses are refused, too.
+**Reachability.** The coordinator probes a worker's addresses before it answers Register. If that fails, it sends
+Goodbye, and the worker retries after 30 seconds. Once another machine has connected, loopback addresses are refused,
+too.
 
-**Outputs.** A worker with addresses keeps outputs and keys until ForgetJob. Each job that its heartbeats newly name is
-answered with HeldKeys if it runs, and with ForgetJob otherwise. CopyOutput places an output on up to three workers;
-heartbeats report the copies, and AddInputs announces them. A reader that reaches no address sends OutputLost, before
-any AttemptFailed that results, and keeps trying until AddInputs names a replacement, which has the same bytes.
+**Outputs.** A worker with addresses keeps outputs and keys until ForgetJob. When its heartbeats first mention a job,
+the coordinator answers with HeldKeys if the job is running, and with ForgetJob otherwise. CopyOutput places an output
+on up to three workers; heartbeats report the copies, and AddInputs announces them. A reader that reaches no address
+sends OutputLost, before any resulting AttemptFailed, and keeps trying until AddInputs names a replacement, which has
+the same bytes.
 
-**Local faults.** If an attempt fails by a fault of its machine and no other machine succeeds, the step ends as
-``interrupted``, and rests until it is submitted again.
+**Local faults.** If an attempt fails through a fault of its machine and no other machine succeeds, the step ends as
+``interrupted``, and is suspended until it is submitted again.
 
 Compatibility: new fields are only added at the end, with a default, and readers ignore fields that they do not know.
 New messages may be added, and readers skip unknown messages of a newer peer. So a newer side must not send an older one
@@ -80,8 +82,10 @@ from mrcore.wire.member_keys import MemberKeys
 from mrcore.wire.payloads import Codec
 
 FROM_WORKER_BYTES_MAX = 4 << 20
-"""The limit for the bytes of a worker's message. The bounds of its fields allow as much. It is not larger, because a
-coordinator has many workers."""
+"""The size limit of a worker's message.
+
+It covers the bounds of the fields, and is kept small because a coordinator has many workers.
+"""
 
 FROM_COORDINATOR_BYTES_MAX = FRAME_MAX
 
@@ -120,32 +124,32 @@ class _AttemptMessage(_Message, frozen=True):
 
 
 class Register(_Message, frozen=True, tag="register"):
-    """Asks for a lease. It is the worker's first message on a connection, and it may come again, also after LeaseLost.
+    """Requests a lease. It is the worker's first message on a connection, and may be repeated, as after LeaseLost.
 
-    A worker whose lease lasts names its attempts, and goes on with those that the coordinator does not cancel.
+    A worker whose lease is still valid lists its attempts, and continues those that the coordinator does not cancel.
     """
 
     worker: Name  # unique, and the same after a reconnection
-    generation: Count  # the last one that the worker held; 0: none
+    generation: Count  # the worker's previous generation, or 0
     slots: Slots  # how many attempts it runs at once
-    memory_bytes: Bytes  # what its attempts may hold together
+    memory_bytes: Bytes  # the memory budget of all its attempts together
     host: HostName  # for locality: workers of one host share its disks
     addresses: Addresses  # where other workers fetch its files; empty: they are in a shared file system
-    running: Resumed = ()  # attempts of that generation that run, or whose end the coordinator may not have heard
-    build: Build = ""  # such as "mrcore 0.6.0, Python 3.11, x86_64"; jobs may want one
+    running: Resumed = ()  # that generation's attempts that are running, or whose result is unacknowledged
+    build: Build = ""  # such as "mrcore 0.6.0, Python 3.11, x86_64"; a job may require a specific build
 
 
 class Heartbeat(_Message, frozen=True, tag="heartbeat"):
     """Renews the lease. The first heartbeats after Registered add all files that the worker holds."""
 
     generation: Generation
-    sequence: Count  # from 1, one more with each heartbeat of a generation
+    sequence: Count  # counts the heartbeats of a generation from 1
     running: Running  # every attempt that runs
     free_memory_bytes: Bytes  # memory of the machine that new attempts could take
     files_added: Files = ()  # files that no earlier heartbeat of this generation has named
     files_dropped: FileNames = ()  # files named earlier that the worker no longer holds
     counts: WorkerCounts = {}
-    disk: tuple[Bytes, Bytes] = (0, 0)  # what its files have, and what further ones may have
+    disk: tuple[Bytes, Bytes] = (0, 0)  # bytes used by its files, and bytes available for more
 
 
 class AttemptNoted(_AttemptMessage, frozen=True, tag="attempt_noted"):
@@ -164,21 +168,21 @@ class AttemptFinished(_AttemptMessage, frozen=True, tag="attempt_finished"):
     output: Name  # the name of the attempt's file
     output_bytes: Bytes  # its size
     output_check: Check  # XXH3-64 of all its bytes
-    counters: Counters  # of this attempt; they count if it is committed
+    counters: Counters  # added to the job's totals if this attempt is committed
     result: Result = b""  # further results of the engine; opaque
-    printed: Printed = (0, 0)  # the bytes of its worker's log that it printed: from, to
-    output_digest: Digest = b""  # if the attempt is checked
+    printed: Printed = (0, 0)  # the byte range of its output in the worker's log
+    output_digest: Digest = b""  # set if the attempt is cross-checked
     spans: Spans = ()
     fetches: Fetches = ()
-    pid: Count = 0  # of the process that ran it, if that is not the worker itself
-    fetched_bytes: Bytes = 0  # of outputs that have come over the network for it
+    pid: Count = 0  # the process that ran it, if not the worker itself
+    fetched_bytes: Bytes = 0  # input bytes fetched over the network
 
 
 class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
     """The attempt ended without an output. The sender clips long texts."""
 
     failure: FailureClass
-    error: ErrorName  # name of a class in mrcore.errors; empty: a defect
+    error: ErrorName  # name of a class in mrcore.errors; empty for an internal error
     text: Text  # one line: what, where, what to do
     user_traceback: Traceback = ""  # the user's own frames, if a function of theirs raised
     traceback: Traceback = ""  # the frames of mrcore
@@ -192,10 +196,10 @@ class AttemptFailed(_AttemptMessage, frozen=True, tag="attempt_failed"):
 
 
 class OutputLost(_Message, frozen=True, tag="output_lost"):
-    """An output that should be there cannot be read. Only the task that made it runs again."""
+    """Reports that an output cannot be read. Only the task that produced it runs again."""
 
-    generation: Generation  # of the worker that sends this
-    name: Name  # of the file with the output
+    generation: Generation  # the sender's generation
+    name: Name  # the output's file name
     reason: LossReason
     holder: Name | None = None  # the worker that should have sent it; None: the sender reads that disk itself
 
@@ -220,14 +224,14 @@ class Registered(_Message, frozen=True, tag="registered"):
 
 
 class Heard(_Message, frozen=True, tag="heard"):
-    """Answers a heartbeat, when all that the worker said before it is durable as far as it counts."""
+    """Acknowledges a heartbeat, once the relevant effects of the worker's earlier messages are durable."""
 
     generation: Generation
-    sequence: Count  # of the heartbeat
+    sequence: Count  # the acknowledged heartbeat
 
 
 class LeaseLost(_Message, frozen=True, tag="lease_lost"):
-    """The generation is over. The worker kills its attempts without a report, and registers again or starts anew."""
+    """Ends a generation. The worker kills its attempts without reporting them, and registers again or restarts."""
 
     generation: Generation
 
@@ -238,27 +242,27 @@ class StartAttempt(_AttemptMessage, frozen=True, tag="start_attempt"):
     A second message with the same id is a duplicate.
     """
 
-    spec: Spec  # of the task; opaque
-    memory_bytes: Bytes  # what the attempt may hold
+    spec: Spec  # the task's spec; opaque here
+    memory_bytes: Bytes  # the attempt's memory budget
     inputs: Inputs = ()  # files to fetch before the attempt reads them, as far as they are known
     inputs_total: InputsTotal = 0  # how many inputs there are in the end; AddInputs brings the missing ones
     is_speculative: bool = False  # another attempt of the task may run
     skip: Skip = ()  # records to skip, because users' functions failed on them
-    keys: Keys = ()  # of its job and those whose outputs it reads; empty if all workers share a disk
-    is_checked: bool = False  # other workers run the task, too, and all have to say the same
-    has_digests: bool = False  # say that of the output, and check the inputs by theirs
+    keys: Keys = ()  # for its job and the jobs whose outputs it reads; empty if all workers share a disk
+    is_checked: bool = False  # other workers also run the task, and all results must match
+    has_digests: bool = False  # report the output's digest, and verify the inputs against theirs
     traceparent: Traceparent = ""  # names its span; only from a worker to its own processes
 
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.inputs_total < len(self.inputs):
-            raise ValueError(f"{len(self.inputs)} inputs of {self.inputs_total}")
+            raise ValueError(f"the message has {len(self.inputs)} inputs, but inputs_total is only {self.inputs_total}")
 
 
 class AddInputs(_AttemptMessage, frozen=True, tag="add_inputs"):
-    """Brings more inputs of a running attempt, or new places of inputs that it could not fetch.
+    """Adds inputs to a running attempt, or new locations of inputs that it could not fetch.
 
-    If several inputs come from one task, as the names of outputs show, the last one counts.
+    If the names of several inputs show that they come from the same task, the last one wins.
     """
 
     inputs: Inputs
@@ -268,29 +272,29 @@ class CancelAttempt(_AttemptMessage, frozen=True, tag="cancel_attempt"):
     """Tells a worker to stop an attempt and to remove its file.
 
     A running attempt then ends with AttemptFailed (CANCELLED). If the attempt has ended or never began, the message is
-    no error and gets no answer.
+    ignored.
     """
 
     reason: CancelReason
 
 
 class HeldKeys(_Message, frozen=True, tag="held_keys"):
-    """Brings the keys of jobs of which the worker has said that it holds files, so that it can serve these."""
+    """Sends a worker the keys of the jobs whose files it has reported, so that it can serve those files."""
 
     generation: Generation
     keys: Keys
 
 
 class CopyOutput(_Message, frozen=True, tag="copy_output"):
-    """Asks a worker to fetch an output and to hold it as if it had made it. It need not, and says nothing if not."""
+    """Asks a worker to fetch an output and hold a replica. The worker may decline without replying."""
 
     generation: Generation
     file: InputFile
-    key: JobKey  # of its job
+    key: JobKey  # the key of the output's job
 
 
 class ForgetJob(_Message, frozen=True, tag="forget_job"):
-    """Tells a worker that nobody needs its files of a job: it removes them, and forgets the key."""
+    """Tells a worker to delete its files and key of a job, which are no longer needed."""
 
     generation: Generation
     job: Name
@@ -300,7 +304,7 @@ class ForgetJob(_Message, frozen=True, tag="forget_job"):
 
 
 class Drain(_Message, frozen=True, tag="drain"):
-    """The worker gets no new attempts. Those that run may end within the given time; then the worker says Goodbye."""
+    """Starts a graceful shutdown: no new attempts start, running ones may finish, and then the worker sends Goodbye."""
 
     generation: Generation
     patience_ns: DurationNs  # attempts that still run after this time are killed
@@ -346,7 +350,7 @@ FromCoordinator = (
     | MemberKeys
 )
 Aside = AskPiece | InputsFound | DatasetNews
-"""What a worker says under no generation. It is no business of the scheduler."""
+"""Worker messages that have no generation and are not handled by the scheduler."""
 
 FROM_WORKER: Codec[FromWorker] = Codec(FromWorker, FROM_WORKER_BYTES_MAX)
 FROM_COORDINATOR: Codec[FromCoordinator] = Codec(FromCoordinator, FROM_COORDINATOR_BYTES_MAX)

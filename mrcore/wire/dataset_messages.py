@@ -1,9 +1,8 @@
-"""Messages about datasets: files with a name of their own that live on the disks of workers.
+"""Messages about cluster datasets: named sets of files that are stored on the workers' disks.
 
-A driver claims a name, gives the parts to workers, and asks the coordinator to commit the dataset. It may ask the same
-again whenever a connection has broken: each message says all that the coordinator needs to know. Workers say which
-parts they have, and are told which of them to make, to copy and to drop. The bytes of parts go by the data ports
-(:mod:`mrcore.wire.fetch_messages`).
+A driver claims a name, uploads the parts to workers, and asks the coordinator to commit the dataset. It may repeat any
+request after a broken connection, since each message is self-contained. Workers report which parts they hold, and are
+told which to link, copy or drop. The bytes of parts travel through the data ports (:mod:`mrcore.wire.fetch_messages`).
 """
 
 import hashlib
@@ -14,7 +13,7 @@ import msgspec
 
 from mrcore.wire.cluster_fields import Address, Addresses, Bytes, Check, Count, Field, HostName, Name, Text
 
-PARTS_MAX = 1 << 16  # of one dataset
+PARTS_MAX = 1 << 16  # per dataset
 HELD_MAX = 4096  # parts in one message of a worker
 REPLICAS_MAX = 16
 HOLDERS_MAX = 1 << 16
@@ -26,7 +25,7 @@ PartNumber = Annotated[int, msgspec.Meta(ge=0, le=PARTS_MAX - 1)]
 PartNumbers = Annotated[tuple[PartNumber, ...], msgspec.Meta(max_length=PARTS_MAX)]
 PartName = Annotated[
     str, msgspec.Meta(min_length=1, max_length=1024, pattern=rf"\A{_FOLDER}(?:/{_FOLDER})*\Z")
-]  # relative, and leads out of no folder
+]  # a relative path that cannot escape its directory
 Replicas = Annotated[int, msgspec.Meta(ge=1, le=REPLICAS_MAX)]
 Packing = Annotated[str, msgspec.Meta(max_length=32)]
 Key = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
@@ -34,12 +33,12 @@ Sources = Annotated[tuple[Address, ...], msgspec.Meta(max_length=64)]
 
 
 def owner_mark(key: bytes) -> bytes:
-    """Returns what shows a coordinator that a dataset is its own, and tells nobody the key."""
+    """Returns a hash of a dataset's key, by which a coordinator recognizes its own datasets. It hides the key."""
     return hmac.digest(key, b"owner", hashlib.sha256)[:8]
 
 
 def list_name(dataset: str) -> str:
-    """Returns under which name data ports give the parts of a dataset."""
+    """Returns the name under which data ports serve the parts of a dataset."""
     return f"dataset-{dataset}"
 
 
@@ -48,13 +47,13 @@ class _Message(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PartFacts(Field, frozen=True):
-    """A part of a dataset. Its number is its place in the list of parts."""
+    """A part of a dataset. Its number is its index in the list of parts."""
 
     name: PartName
     size_bytes: Bytes
-    check: Check  # of all its bytes
-    packing: Packing = ""  # the format in which it is compressed, if it is
-    output: Annotated[str, msgspec.Meta(max_length=160)] = ""  # of the task whose output is the part; empty: of none
+    check: Check  # checksum of the whole part
+    packing: Packing = ""  # its compression format, if any
+    output: Annotated[str, msgspec.Meta(max_length=160)] = ""  # the task output that becomes this part, if any
 
 
 class Holder(Field, frozen=True):
@@ -69,27 +68,27 @@ class Holder(Field, frozen=True):
 
 
 class ClaimDataset(_Message, frozen=True, tag="claim_dataset"):
-    """Wants to write a dataset. The claim lasts for half a minute after it was said last."""
+    """Claims a dataset name for writing. The claim expires 30 seconds after it was last sent."""
 
     name: Name
     dataset: DatasetId  # new for each attempt to write it
-    replaces: bool = False  # there may be one of this name, whose place it takes
-    is_over: bool = False  # the driver does not want to write it any more
+    replaces: bool = False  # may replace an existing dataset of this name
+    is_over: bool = False  # releases the claim
 
 
 class CommitDataset(_Message, frozen=True, tag="commit_dataset"):
-    """Wants a dataset to be there under its name, as soon as all parts are on enough hosts."""
+    """Asks to publish a dataset under its name, as soon as all parts are on enough hosts."""
 
     name: Name
     dataset: DatasetId
     replicas: Replicas
     parts: Annotated[tuple[PartFacts, ...], msgspec.Meta(max_length=PARTS_MAX)]
     replaces: bool = False
-    is_trial: bool = False  # it shall not be there yet: the answer comes when nothing is missing for that
+    is_trial: bool = False  # do not publish yet; only answer when the dataset is ready to be published
 
 
 class FindDataset(_Message, frozen=True, tag="find_dataset"):
-    """Asks for the parts of a dataset, and who has them."""
+    """Asks for the parts of a dataset, and the workers that hold them."""
 
     name: Name
 
@@ -99,17 +98,17 @@ class ListDatasets(_Message, frozen=True, tag="list_datasets"):
 
 
 class RemoveDataset(_Message, frozen=True, tag="remove_dataset"):
-    """Wants a dataset removed."""
+    """Asks to remove a dataset."""
 
     name: Name
-    dataset: Annotated[str, msgspec.Meta(max_length=32)] = ""  # only if it is this one; empty: whichever it is
+    dataset: Annotated[str, msgspec.Meta(max_length=32)] = ""  # if set, remove it only if it has this ID
 
 
 # Messages of a coordinator to a driver.
 
 
 class DatasetClaimed(_Message, frozen=True, tag="dataset_claimed"):
-    """Answers ClaimDataset: with those who take parts, the best first, or with an error."""
+    """Answers ClaimDataset with the workers that accept parts, in order of preference, or with an error."""
 
     key: bytes
     holders: Annotated[tuple[Holder, ...], msgspec.Meta(max_length=HOLDERS_MAX)]
@@ -117,14 +116,14 @@ class DatasetClaimed(_Message, frozen=True, tag="dataset_claimed"):
 
 
 class DatasetProgress(_Message, frozen=True, tag="dataset_progress"):
-    """Answers CommitDataset: at once if the driver has something to do, else when there is news, or after a while."""
+    """Answers CommitDataset: at once if the driver must act, otherwise on progress or after a timeout."""
 
     is_written: bool
     missing: PartNumbers = ()  # parts that no worker has, so the driver has to send them
-    hosts: Count = 0  # how many there are: parts have no more copies than that
+    hosts: Count = 0  # the number of hosts, which limits the replicas of a part
     left: Count = 0  # parts that lack copies
     error: Text = ""
-    reason: Text = ""  # why the last worker could not make a part that was told to
+    reason: Text = ""  # the last error from a worker that was told to create a part
 
 
 class DatasetFound(_Message, frozen=True, tag="dataset_found"):
@@ -135,7 +134,8 @@ class DatasetFound(_Message, frozen=True, tag="dataset_found"):
     key: bytes
     parts: Annotated[tuple[PartFacts, ...], msgspec.Meta(max_length=PARTS_MAX)]
     holders: Annotated[tuple[Holder, ...], msgspec.Meta(max_length=HOLDERS_MAX)]
-    places: Annotated[tuple[tuple[Count, ...], ...], msgspec.Meta(max_length=PARTS_MAX)]  # by part, numbers of holders
+    # For each part, its indexes into ``holders``.
+    places: Annotated[tuple[tuple[Count, ...], ...], msgspec.Meta(max_length=PARTS_MAX)]
     error: Text = ""
 
 
@@ -146,8 +146,8 @@ class SeenDataset(Field, frozen=True):
     written_ms: Count
     parts: Count
     size_bytes: Bytes
-    replicas: Count  # as many as its driver wanted
-    least: Count  # copies of the part that has the fewest now
+    replicas: Count  # the requested number of copies
+    least: Count  # the lowest current number of copies of any part
 
 
 class DatasetsSeen(_Message, frozen=True, tag="datasets_seen"):
@@ -172,19 +172,19 @@ class HeldPart(Field, frozen=True):
     part: PartNumber
     size_bytes: Bytes
     check: Check
-    is_damaged: bool = False  # some of its bytes cannot be read, or are not those that were written
+    is_damaged: bool = False  # some of its bytes are unreadable or corrupt
     owner: Annotated[bytes, msgspec.Meta(max_length=8)] = b""  # the mark of the dataset's key; empty: the key is lost
 
 
 class PartsHeld(_Message, frozen=True, tag="parts_held"):
-    """Says which parts a worker has. After each registration it names all of them."""
+    """Reports which parts a worker holds. After each registration it lists all of them."""
 
-    is_first: bool  # what it said before is void
+    is_first: bool  # replaces all earlier reports
     added: Annotated[tuple[HeldPart, ...], msgspec.Meta(max_length=HELD_MAX)] = ()
 
 
 class PartGone(_Message, frozen=True, tag="part_gone"):
-    """The worker does not have a part: it was dropped, or it could not be made."""
+    """Reports that the worker does not have a part: it was dropped, or could not be created."""
 
     dataset: DatasetId
     part: PartNumber
@@ -195,7 +195,7 @@ class PartGone(_Message, frozen=True, tag="part_gone"):
 
 
 class TakeParts(_Message, frozen=True, tag="take_parts"):
-    """Drivers that have this key may give the worker parts of a dataset; when it is written, they may only read."""
+    """Lets drivers with this key upload parts of a dataset to the worker. With ``is_written``, they may only read."""
 
     dataset: DatasetId
     key: Key
@@ -203,7 +203,7 @@ class TakeParts(_Message, frozen=True, tag="take_parts"):
 
 
 class LinkPart(_Message, frozen=True, tag="link_part"):
-    """The output of an attempt, which the worker holds, is a part of a dataset."""
+    """Tells a worker to turn an attempt's output, which it holds, into a part of a dataset."""
 
     dataset: DatasetId
     key: Key
@@ -214,18 +214,18 @@ class LinkPart(_Message, frozen=True, tag="link_part"):
 
 
 class CopyPart(_Message, frozen=True, tag="copy_part"):
-    """The worker is to copy a part from others, or to mend its own copy."""
+    """Tells a worker to copy a part from other workers, or to repair its own copy."""
 
     dataset: DatasetId
     key: Key
     part: PartNumber
     size_bytes: Bytes
     check: Check
-    sources: Sources  # data ports that give it
+    sources: Sources  # data ports that serve it
 
 
 class DropParts(_Message, frozen=True, tag="drop_parts"):
-    """Nobody needs some parts on the disk of this worker, or all of a dataset if none is named."""
+    """Tells a worker to delete the listed parts, or all parts of the dataset if none is listed."""
 
     dataset: DatasetId
     parts: PartNumbers = ()

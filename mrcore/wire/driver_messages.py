@@ -1,9 +1,9 @@
 """Messages between a driver and a coordinator, after the handshake.
 
-A driver opens its job, submits one step after the other, and hears what becomes of them: the records of the journal
-that are about its steps, and what workers say of its attempts. So it knows of its steps what the coordinator knows, and
-after a break or a restart it asks for the same steps again. It fetches the outputs that it wants from the workers that
-hold them.
+A driver opens its job, submits steps one after the other, and receives their progress: the journal records about its
+steps, and the workers' reports on its attempts. So it mirrors the coordinator's state of its steps, and after a
+disconnect or a restart it submits the same steps again. It fetches the outputs that it needs from the workers that hold
+them.
 
 Records, stages and options are opaque here; :mod:`mrcore.distributed.driver.submissions` encodes and checks them.
 """
@@ -27,7 +27,7 @@ from mrcore.wire.payloads import Codec
 from mrcore.wire.view_messages import AskView, View
 
 FROM_DRIVER_BYTES_MAX = 64 << 20
-"""The limit for the bytes of a driver's message: the stages of a step name the size of each task, and its hosts."""
+"""The size limit of a driver's message. A step can be large, since it lists the size and hosts of each task."""
 TO_DRIVER_BYTES_MAX = 256 << 20
 
 Opaque = Annotated[bytes, msgspec.Meta(max_length=FROM_DRIVER_BYTES_MAX)]
@@ -38,7 +38,7 @@ class _Message(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _OutputMessage(_Message, frozen=True):
-    """Base class of what a driver says of one output."""
+    """Base class of a driver's messages about one output."""
 
     output: AttemptId
 
@@ -50,14 +50,14 @@ class _OutputMessage(_Message, frozen=True):
 
 
 class OpenJob(_Message, frozen=True, tag="open_job"):
-    """The first message of a connection. A job that is known goes on, and an earlier connection for it ends."""
+    """The first message of a connection. A known job is resumed, and its previous connection is closed."""
 
     job: Name
     build: Build
 
 
 class SubmitStep(_Message, frozen=True, tag="submit_step"):
-    """Wants a step done. One that is known does not begin again, but takes the new options."""
+    """Submits a step. A known step does not restart, but takes the new options."""
 
     step: Name
     submission: Opaque
@@ -68,17 +68,17 @@ class WantOutput(_OutputMessage, frozen=True, tag="want_output"):
 
 
 class OutputPublished(_OutputMessage, frozen=True, tag="output_published"):
-    """The driver has an output, so its holder may go away."""
+    """Reports that the driver has fetched an output, so the worker that holds it may leave."""
 
 
 class OutputMissed(_OutputMessage, frozen=True, tag="output_missed"):
-    """The driver cannot fetch an output, or what it got was damaged."""
+    """Reports that the driver cannot fetch an output, or that it arrived corrupt."""
 
     reason: LossReason
 
 
 class EndStep(_Message, frozen=True, tag="end_step"):
-    """Nobody needs anything of a step any more."""
+    """Releases a step: neither its tasks nor its outputs are needed any more."""
 
     step: Name
 
@@ -88,7 +88,7 @@ class Keeping(enum.Enum):
 
     ENDED = "ended"
     WAITING = "waiting"  # for another driver, as if this one had died
-    DETACHED = "detached"  # it goes on, and waits for another driver however long that takes
+    DETACHED = "detached"  # keeps running, and waits indefinitely for another driver
 
 
 class LeaveJob(_Message, frozen=True, tag="leave_job"):
@@ -103,15 +103,15 @@ class LeaveJob(_Message, frozen=True, tag="leave_job"):
 class JobOpened(_Message, frozen=True, tag="job_opened"):
     """Answers OpenJob."""
 
-    steps: tuple[Name, ...]  # those that an earlier driver has submitted, and not ended
-    complete: tuple[Name, ...]  # of these, those whose outputs are all there
-    slots: int  # of all workers that could run the job
-    safe: Text = ""  # what must hold so that nothing is lost that is done
+    steps: tuple[Name, ...]  # steps that an earlier driver submitted and did not end
+    complete: tuple[Name, ...]  # the steps among them whose outputs are all available
+    slots: int  # the total over all workers that could run the job
+    safe: Text = ""  # describes the conditions under which completed work cannot be lost
     workers: int = 0  # how many workers have these slots
 
 
 class StepKnown(_Message, frozen=True, tag="step_known"):
-    """Answers SubmitStep when the step is durable: what the journal knows of it."""
+    """Answers SubmitStep once the step is durable, with its state according to the journal."""
 
     step: Name
     image: bytes
@@ -129,20 +129,20 @@ class AttemptStarted(_Message, frozen=True, tag="attempt_started"):
     attempt: AttemptId
     worker: Name
     is_speculative: bool
-    host: Text = ""  # of the worker
-    stamp: Annotated[int, msgspec.Meta(ge=0)] = 0  # smaller than those of all that the worker says of the attempt
+    host: Text = ""  # the worker's host
+    stamp: Annotated[int, msgspec.Meta(ge=0)] = 0  # earlier than all of the worker's messages about the attempt
 
 
 class WorkerSaid(_Message, frozen=True, tag="worker_said"):
-    """What a worker has said of one of the driver's attempts, as it stands in its own message."""
+    """Forwards a worker's message about one of the driver's attempts, unchanged."""
 
     worker: Name
     message: Annotated[bytes, msgspec.Meta(max_length=FROM_WORKER_BYTES_MAX)]
-    stamp: Annotated[int, msgspec.Meta(ge=0)] = 0  # of its message, whatever it is; 0: nobody needs it
+    stamp: Annotated[int, msgspec.Meta(ge=0)] = 0  # the worker's timestamp as sent, or 0 if not needed
 
 
 class OutputAt(_Message, frozen=True, tag="output_at"):
-    """Answers WantOutput, as soon as the output can be had."""
+    """Answers WantOutput as soon as the output is available."""
 
     output: AttemptId
     file: InputFile
@@ -150,11 +150,11 @@ class OutputAt(_Message, frozen=True, tag="output_at"):
 
 
 INTERRUPTED = "interrupted"
-"""The outcome of a step that rests with its outputs, until its driver submits it again or ends it."""
+"""The outcome of a suspended step, which keeps its outputs until its driver resubmits or ends it."""
 
 
 class StepEnded(_Message, frozen=True, tag="step_ended"):
-    """The scheduler has given a step up or interrupted it, or it was ended."""
+    """Reports that the scheduler has failed or interrupted a step, or that it was ended on request."""
 
     step: Name
     outcome: str
@@ -163,18 +163,18 @@ class StepEnded(_Message, frozen=True, tag="step_ended"):
 
 
 class JobLeft(_Message, frozen=True, tag="job_left"):
-    """Answers LeaveJob: at once if the job is detached, else when no worker runs anything of it any more."""
+    """Answers LeaveJob: at once if the job is detached, otherwise when none of its attempts is running."""
 
 
 class JobWaits(_Message, frozen=True, tag="job_waits"):
-    """Why no worker can run a step; empty: one can."""
+    """Reports why no worker can run a step. An empty reason means that a worker can."""
 
     step: Name
     reason: Text
 
 
 class Refused(_Message, frozen=True, tag="refused"):
-    """The coordinator cannot do a step."""
+    """Reports that the coordinator has rejected a step."""
 
     step: Name
     error: str  # name of a class in mrcore.errors
