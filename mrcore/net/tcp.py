@@ -242,6 +242,9 @@ class TcpConnection:
         A broken pipe means that the peer had closed before we sent, which is an orderly end.
         """
         if self.end is None:
-            broken = (ConnectionResetError, ConnectionAbortedError, ConnectionRefusedError)
-            orderly = isinstance(error, BrokenPipeError)
-            self.end = End.ORDERLY if orderly else End.RESET if isinstance(error, broken) else End.SILENT
+            if isinstance(error, BrokenPipeError):
+                self.end = End.ORDERLY
+            elif isinstance(error, (ConnectionResetError, ConnectionAbortedError, ConnectionRefusedError)):
+                self.end = End.RESET
+            else:
+                self.end = End.SILENT

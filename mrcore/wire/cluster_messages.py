@@ -220,7 +220,9 @@ class Registered(_Message, frozen=True, tag="registered"):
 
     def __post_init__(self) -> None:
         if self.heartbeat_ns >= self.lease_ns:
-            raise ValueError(f"a lease of {self.lease_ns} ns with heartbeats each {self.heartbeat_ns} ns")
+            raise ValueError(
+                f"the heartbeat interval of {self.heartbeat_ns} ns must be shorter than the lease of {self.lease_ns} ns"
+            )
 
 
 class Heard(_Message, frozen=True, tag="heard"):
