@@ -1,7 +1,8 @@
-"""Brings outputs that other workers hold into a folder, with a thread for each connection.
+"""Fetches outputs from other workers into a directory, with one thread per connection.
 
-:mod:`mrcore.transfer.fetching` decides what is asked of whom. This module does it: it dials, asks, writes what comes,
-and gives a file its name when it is whole and sound. So a reader of the folder sees sound files only.
+:mod:`mrcore.transfer.fetching` decides what to request from which worker. This module does the I/O: it connects, sends
+requests, writes the data, and renames each file once it is complete and verified. So readers of the directory see only
+valid files.
 
 All threads share the policy and the list of files under one lock. They hold it for microseconds, and never while they
 wait for the network or a disk.
@@ -56,22 +57,23 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.transfer.fetch_events import InputKey
 
-END_S = 0.08  # in which threads have to end; one that looks up a name may take longer, and does nothing afterwards
+# How long close() waits for threads. One that is in a DNS lookup may take longer, but does nothing afterwards.
+END_S = 0.08
 _REFUSALS = {Kind.MISSING: LossReason.MISSING, Kind.DAMAGED: LossReason.CORRUPT}
 
 
 class Fetched(NamedTuple):
-    """A file is there, whole and sound."""
+    """Reports that a file is complete and verified."""
 
     input: Input
     path: bytes
-    size: int  # bytes that stay taken from the disk budget; whoever removes the file gives them back
-    holder: str = ""  # who has sent its last bytes
-    is_hedged: bool = False  # whether two holders were asked for it at a time
+    size: int  # bytes still reserved in the disk budget; the caller releases them when it removes the file
+    holder: str = ""  # the worker that sent its last bytes
+    is_hedged: bool = False  # whether it was requested from two holders at once
 
 
 class _Link:
-    """A connection, and what its thread has to do."""
+    """A connection, with the queue of requests that its thread must send."""
 
     def __init__(self, number: int, address: str, connection: FetchConnection, lock: threading.RLock) -> None:
         self.number = number
@@ -83,28 +85,27 @@ class _Link:
 
 
 class Fetcher:
-    """Fetches the inputs of a task, or the results of a job; a context manager that closes it.
+    """Fetches the inputs of a task, or the results of a job. As a context manager, it closes itself.
 
     Args:
-        folder: the files come here, slices under the name that :func:`mrcore.engine.environment.slice_name` gives.
-            No other fetcher may bring the same file there at the same time.
-        job, key: the files are of this job.
-        tell: is called for each file that has come or cannot be had, and once with an error of this machine, such as a
-            full disk, after which nothing is fetched any more. Several threads may call it at a time. It may call
-            :meth:`add`.
-        tls: for connections to data ports that use TLS.
-        disk: the budget from which the bytes of a file are taken before they are written.
-        sync: files have to be on the disk when they are there.
+        folder: the target directory. Slices are named by :func:`mrcore.engine.environment.slice_name`. No other fetcher
+            may fetch the same file into it at the same time.
+        job, key: the job whose files are fetched, and its key.
+        tell: called for each file that has arrived or is unavailable, and once with a local error, such as a full disk,
+            which stops all fetching. It may be called from several threads at once, and may call :meth:`add`.
+        tls: the client context for data ports that use TLS.
+        disk: the budget from which a file's size is reserved before it is written.
+        sync: whether to sync each file before it is published.
         evict: the job does not read the files again. With ``sync``, large ones then leave the page cache as they reach
             the disk, so the transfer reuses a few pages and displaces nothing.
-        shares: how many fetchers may be at work on this machine. They share what one may have in flight, and the number
-            of holders that one may ask at a time.
-        hedge: ask a second holder of a file when the first one is late.
-        proofs: ask for proofs of slices, because workers have agreed on the outputs.
-        counts: of the worker, if this is one.
+        shares: how many fetchers may run on this machine. The limits on bytes in flight and on active holders are
+            divided by it.
+        hedge: whether to ask a second holder of a file when the first is late.
+        proofs: whether to request proofs of slices, because workers have agreed on the outputs.
+        counts: the worker's transfer counters, or None outside a worker.
 
     Attributes:
-        hedges: counts requests to second holders.
+        hedges: counts the hedged requests.
     """
 
     def __init__(
@@ -135,43 +136,43 @@ class Fetcher:
         self._evict = evict
         self.hedges = Hedges(is_on=hedge, counts=counts)
         self._core = Fetching(IN_FLIGHT_MAX // shares, max(1, HOLDERS_MAX // shares), self.hedges)
-        self._due_ns = 0  # until when the clock's thread waits
+        self._due_ns = 0  # when the timer thread will wake
         self._lock = threading.RLock()
         self._has_deadline = threading.Condition(self._lock)
         self._links: dict[int, _Link] = {}
         self._files: dict[InputKey, ArrivingFile] = {}
-        self._hedged: dict[InputKey, bool] = {}  # files that were asked for, and whether of two holders at once
+        self._hedged: dict[InputKey, bool] = {}  # for each requested file, whether it was hedged
         self._fetched: list[Fetched] = []
         self._news: deque[Fetched | ReportLost | MrcoreError] = deque()
-        self._spare = 0  # bytes that were taken from the budget, and for no file yet
+        self._spare = 0  # bytes reserved from the budget but not yet assigned to a file
         self._is_over = False
         self._threads = [threading.Thread(target=self._keep_time, name="fetch-clock", daemon=True)]
         self._threads[0].start()
 
     def add(self, inputs: Iterable[Input]) -> None:
-        """Wants files, or tells new places of files that are wanted already.
+        """Requests files, or provides new locations for files already requested.
 
-        Of several outputs of one task, the last counts.
+        If several outputs come from the same task, the last one wins.
         """
         self._hear(InputsAdded(tuple(inputs)))
 
     def insist(self, lost: ReportLost) -> None:
-        """Tries again to get a file if it was unreachable, unless another place of it was told since.
+        """Retries a file that was unreachable, unless a new location has been provided since.
 
-        If it still cannot be had, that is reported again.
+        If it is still unavailable, that is reported again.
         """
         if lost.reason is LossReason.UNREACHABLE:
             self._hear(StillWanted(lost.input))
 
     def forget(self, fetched: Iterable[Fetched]) -> None:
-        """Notes that the caller has removed files that had come. It may want them again."""
-        gone = {one.path: one.input.key for one in fetched}
+        """Records that the caller has removed fetched files, so that they can be requested again."""
+        removed_keys = {file.path: file.input.key for file in fetched}
         with self._lock:
-            self._fetched = [one for one in self._fetched if one.path not in gone]
-        self._hear(FilesRemoved(tuple(gone.values())))
+            self._fetched = [file for file in self._fetched if file.path not in removed_keys]
+        self._hear(FilesRemoved(tuple(removed_keys.values())))
 
     def close(self) -> None:
-        """Ends all at once, and removes what is not whole."""
+        """Stops all transfers at once, and removes incomplete files."""
         with self._lock:
             self._stop()
             for file in self._files.values():
@@ -180,13 +181,13 @@ class Fetcher:
             if self._disk is not None:
                 self._disk.give(self._spare)
             self._spare = 0
-        end = time.monotonic() + END_S
+        deadline = time.monotonic() + END_S
         for thread in self._threads:
             if thread is not threading.current_thread():
-                thread.join(max(0, end - time.monotonic()))
+                thread.join(max(0, deadline - time.monotonic()))
 
     def cancel(self) -> None:
-        """Ends all at once, and removes all that was fetched, too."""
+        """Stops all transfers at once, and removes both complete and incomplete files."""
         with self._lock:
             self._stop()
             for fetched in self._fetched:
@@ -212,24 +213,26 @@ class Fetcher:
     # ---- the policy ------------------------------------------------------------------------
 
     def _hear(self, event: Event) -> None:
-        """Tells the policy of an event, does what it says, and reports what there is to report."""
+        """Passes an event to the policy, executes its actions, and reports the results."""
         self._decide(event)
         self._report()
 
     def _report(self) -> None:
+        """Passes the pending results to the caller's callback, without holding the lock."""
         while self._news:
             with self._lock:
-                news = self._news.popleft() if self._news else None
-            if news is not None:
-                self._tell(news)
+                result = self._news.popleft() if self._news else None
+            if result is not None:
+                self._tell(result)
 
     def _decide(self, event: Event) -> None:
+        """Passes an event to the policy and executes its actions. Wakes the timer if the deadline has moved up."""
         with self._lock:
             if self._is_over:
                 return
-            hedges = self.hedges.sent
+            hedges_before = self.hedges.sent
             for action in self._core.handle(event, time.monotonic_ns()):
-                self._do(action, has_hedged=self.hedges.sent > hedges)
+                self._do(action, has_hedged=self.hedges.sent > hedges_before)
             if (self._core.deadline_ns or NEVER) < self._due_ns:
                 self._has_deadline.notify()
 
@@ -245,7 +248,7 @@ class Fetcher:
                 self._threads.append(threading.Thread(target=self._run, args=(link,), name="fetch", daemon=True))
                 self._threads[-1].start()
             case Ask(number, inputs):
-                for key in [one.key for one in inputs]:
+                for key in [file.key for file in inputs]:
                     self._hedged[key] = self._hedged.get(key, False) or (has_hedged and key in self._hedged)
                 self._links[number].asks.append(action)
                 self._links[number].has_news.notify()
@@ -265,10 +268,12 @@ class Fetcher:
         link.has_news.notify()
 
     def _forget(self, file: ArrivingFile) -> None:
+        """Removes a partial file, and keeps its disk reservation for other files."""
         file.remove()
         self._spare += file.taken
 
     def _keep_time(self) -> None:
+        """Runs the timer thread, which sends TimePassed to the policy at each of its deadlines."""
         while True:
             with self._lock:
                 if self._is_over:
@@ -284,6 +289,7 @@ class Fetcher:
     # ---- the thread of a connection --------------------------------------------------------
 
     def _run(self, link: _Link) -> None:
+        """Runs a connection's thread: connects, then sends requests and reads answers until the connection ends."""
         try:
             with link.connection:
                 link.connection.dial()
@@ -291,7 +297,7 @@ class Fetcher:
                 while self._send_asks(link):
                     self._take_answer(link)
         except (OSError, ProtocolError, AuthenticationError):
-            pass  # the policy tries again, and reports what cannot be had
+            pass  # the policy retries, and reports unavailable files
         except MrcoreError as error:
             self._fail(error)
         with self._lock:  # the policy must not ask for anything on a connection that has no thread
@@ -300,6 +306,7 @@ class Fetcher:
         self._report()
 
     def _fail(self, error: MrcoreError) -> None:
+        """Stops all transfers after a local error, and reports it unless the fetcher has already stopped."""
         with self._lock:
             is_first = not self._is_over
             self._stop()
@@ -307,7 +314,7 @@ class Fetcher:
             self._tell(error)
 
     def _send_asks(self, link: _Link) -> bool:
-        """Sends what is to be asked, waits for that if no answer is due, and returns whether one is."""
+        """Sends the queued requests, waiting for one if none is pending. Returns False if the link was closed."""
         while True:
             with self._lock:
                 while not (link.asks or link.is_closed or link.connection.is_waiting):
@@ -318,26 +325,27 @@ class Fetcher:
             link.connection.ask(ask)
 
     def _take_answer(self, link: _Link) -> None:
-        wanted, answer = link.connection.answer()
+        """Reads one answer, writes its bytes, and publishes the file if it is now complete."""
+        source, answer = link.connection.answer()
         if answer.kind is Kind.BUSY:
             self._hear(HolderBusy(link.number, answer.value * 1_000_000))
         elif answer.kind in _REFUSALS:
             self._hear(FileRefused(link.number, _REFUSALS[answer.kind]))
         else:
-            file, piece = self._begin(link, wanted, answer.value)
+            file, piece = self._begin(link, source, answer.value)
             with piece, piece.receiving(answer.behind):
                 self._take_bytes(link, file, piece, answer.behind)
             if file.written == answer.value:
-                self._finish(link, wanted, file)
+                self._finish(link, source, file)
 
-    def _begin(self, link: _Link, wanted: Input, size: int) -> tuple[ArrivingFile, Piece]:
-        """Makes room for a file, and opens it."""
+    def _begin(self, link: _Link, source: Input, size: int) -> tuple[ArrivingFile, Piece]:
+        """Reserves disk budget for a file, and opens it for writing."""
         with self._lock:
             self._decide(FileBegan(link.number, size))
             self._check_open(link)
-            if wanted.key not in self._files:
-                self._files[wanted.key] = ArrivingFile(self._folder, wanted, sync=self._sync, evict=self._evict)
-            file = self._files[wanted.key]
+            if source.key not in self._files:
+                self._files[source.key] = ArrivingFile(self._folder, source, sync=self._sync, evict=self._evict)
+            file = self._files[source.key]
             if self._disk is not None and size - file.taken > self._spare:
                 self._spare += self._disk.take(size - file.taken - self._spare, file.path)
             self._spare = self._spare - size + file.taken
@@ -346,23 +354,25 @@ class Fetcher:
             return file, file.open()
 
     def _check_open(self, link: _Link) -> None:
-        """Ends a thread whose connection was closed: what it would do now is no longer expected."""
+        """Raises ConnectionAbortedError if the link was closed, so that its thread changes no more shared state."""
         if link.is_closed:
             raise ConnectionAbortedError
 
-    def _take_bytes(self, link: _Link, file: ArrivingFile, piece: Piece, left: int) -> None:
-        while left:
-            count, data = link.connection.move(left, piece, unseen=not file.is_summed)
+    def _take_bytes(self, link: _Link, file: ArrivingFile, piece: Piece, remaining: int) -> None:
+        """Receives ``remaining`` bytes into a file, reporting progress and sending pipelined requests in between."""
+        while remaining:
+            count, data = link.connection.move(remaining, piece, unseen=not file.is_summed)
             with self._lock:
                 self._check_open(link)
                 file.add(count, data)
                 self._decide(BytesWritten(link.number, count))
             self._counts.add("bytes_in", count)
-            left -= count
+            remaining -= count
             if link.asks:
                 self._send_asks(link)
 
-    def _finish(self, link: _Link, wanted: Input, file: ArrivingFile) -> None:
+    def _finish(self, link: _Link, source: Input, file: ArrivingFile) -> None:
+        """Verifies and publishes a complete file, or reports it to the policy as corrupt."""
         try:
             file.verify()
         except (CorruptionError, InputError):
@@ -370,9 +380,9 @@ class Fetcher:
         with self._lock:
             self._check_open(link)
             file.publish()
-            del self._files[wanted.key]
+            del self._files[source.key]
             self._counts.add("stored")
-            holder = next((place.holder for place in wanted.places if link.address in place.addresses), link.address)
-            self._fetched.append(Fetched(wanted, file.path, file.written, holder, self._hedged.pop(wanted.key, False)))
+            holder = next((place.holder for place in source.places if link.address in place.addresses), link.address)
+            self._fetched.append(Fetched(source, file.path, file.written, holder, self._hedged.pop(source.key, False)))
             self._news.append(self._fetched[-1])
         return self._hear(FileStored(link.number))

@@ -1,10 +1,12 @@
-"""Decides which inputs to ask of which worker, and when: events go in, actions come out, without sockets and clocks.
+"""The fetch policy: a state machine, without I/O or clocks, that decides which files to request from which worker.
 
-:class:`mrcore.transfer.fetcher.Fetcher` drives it, and a simulator can. :mod:`mrcore.transfer.fetch_events` has the
-words, and :mod:`mrcore.transfer.fetch_asking` all that is about holders and connections. Of files:
+:class:`mrcore.transfer.fetcher.Fetcher` or a simulator feeds it events and executes its actions; both are defined in
+:mod:`mrcore.transfer.fetch_events`. :mod:`mrcore.transfer.fetch_asking` manages holders and connections, and this
+module the files.
 
-- **Files** go on at the byte where a connection broke. A damaged one is fetched once more, from another holder if there
-  is one. One that cannot be had is reported, and is tried again when a place of it is told, or the reader insists.
+After a broken connection, a file resumes at its first missing byte. A corrupt file is fetched once more, from another
+holder if there is one. An unavailable file is reported, and is retried when the caller provides a location or asks for
+a retry.
 """
 
 from __future__ import annotations
@@ -37,8 +39,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.transfer.fetch_events import InputKey
 
-BUSY_PAUSES_NS = (100_000_000, 2_000_000_000)  # the least and the most that a holder may ask for
-BUSY_NS = 60_000_000_000  # a holder that is busy for longer counts as one that does not answer
+BUSY_PAUSES_NS = (100_000_000, 2_000_000_000)  # bounds for the pause that a busy holder requests
+BUSY_NS = 60_000_000_000  # a holder that is busy for longer is treated as unresponsive
 DAMAGES_MAX = 2
 
 
@@ -46,9 +48,9 @@ class Fetching:
     """The state of all fetches of one task, or of one driver.
 
     Args:
-        in_flight_max: bytes, 1024 or more.
-        holders_max: how many holders have a turn at a time.
-        hedges: decides about second requests for the same files.
+        in_flight_max: the limit on bytes requested but not yet written, at least 1024.
+        holders_max: how many holders may be active at a time.
+        hedges: decides when to send hedged requests.
     """
 
     def __init__(
@@ -60,15 +62,15 @@ class Fetching:
 
     @property
     def deadline_ns(self) -> int | None:
-        """When :class:`TimePassed` is due, if nothing else happens; None: never."""
+        """When :class:`TimePassed` must be sent next, or None if there is no deadline."""
         return self._asking.deadline_ns
 
     def handle(self, event: Event, now_ns: int) -> list[Action]:
-        """Returns what to do after an event, in this order."""
+        """Processes an event, and returns the actions to execute in order."""
         self._asking.now_ns = now_ns
         if isinstance(event, InputsAdded):
-            for told in event.inputs:
-                self._add(told)
+            for source in event.inputs:
+                self._add(source)
         elif isinstance(event, FilesRemoved):
             for key in event.keys:
                 self._files.pop(key, None)
@@ -86,6 +88,7 @@ class Fetching:
         return actions
 
     def _hear(self, connection: Connection, event: Event) -> None:
+        # The first answer wins a hedged request, but a refusal does not: a rival may still have the file.
         if isinstance(event, FileBegan | FileRefused) and not connection.requests[0].has_begun:
             if isinstance(event, FileRefused) and len(connection.requests[0].rivals) > 1:
                 return self._leave_others(connection)
@@ -112,46 +115,48 @@ class Fetching:
 
     # ---- files -----------------------------------------------------------------------------
 
-    def _add(self, told: Input) -> None:
-        assert told.places and all(place.addresses for place in told.places), told
-        for place in told.places:
+    def _add(self, source: Input) -> None:
+        """Adds a requested file, or updates its holders. A lost file, or another attempt's output, starts over."""
+        assert source.places and all(place.addresses for place in source.places), source
+        for place in source.places:
             self._asking.holders.setdefault(place.holder, Holder(place.holder)).learn(place.addresses)
-        file = self._files.get(told.key)
+        file = self._files.get(source.key)
         if file is None:
-            file = File(told)
-            self._files[told.key] = file
+            file = File(source)
+            self._files[source.key] = file
         elif file.state is FileState.STORED:
             return  # all attempts of a task write the same bytes
-        elif file.state is FileState.LOST or told.name != file.input.name:
-            self._begin_again(file, told)
+        elif file.state is FileState.LOST or source.name != file.input.name:
+            self._begin_again(file, source)
         else:
-            file.input = told
-            file.holders = [place.holder for place in told.places]
+            file.input = source
+            file.holders = [place.holder for place in source.places]
         if file.state is not FileState.ASKED:
             self._release(file)
 
     def _insist(self, file: File) -> None:
-        """Tries the holders of a lost file again, each of them once after a pause."""
+        """Retries a lost file, giving each holder that was given up one more try after a pause."""
         for holder in [one for name in file.holders if (one := self._asking.holders[name]).is_given_up]:
             self._asking.try_again(holder)
         self._begin_again(file, file.input)
         self._release(file)
 
-    def _begin_again(self, file: File, told: Input) -> None:
+    def _begin_again(self, file: File, source: Input) -> None:
+        """Cancels a file's requests, discards its partial data, and resets it to ``source``."""
         while file.connection is not None:
-            self._asking.close(file.connection)  # what else was asked for on it is asked for again
+            self._asking.close(file.connection)  # its other files are requested again
         self._discard(file)
-        file.take(told)
+        file.take(source)
 
     def _release(self, file: File) -> None:
-        """Gives a file to the holder with the fewest failures, and among equals to the first one that is not slow."""
+        """Queues a file at its best holder: fewest failures, then not slow. Reports it as lost if none is left."""
         file.leave_queue()
         alive = [holder for name in file.holders if not (holder := self._asking.holders[name]).is_given_up]
         if not alive:
             assert file.holder is not None
             return self._lose(file, LossReason.UNREACHABLE, file.holder)
         now_ns = self._asking.now_ns
-        if file.damages:  # then their order counts
+        if file.damages:  # keep the list order, in which the holder of the corrupt copy is last
             file.holder = min(alive, key=lambda holder: holder.failures)
         else:
             file.holder = min(alive, key=lambda holder: holder.rank(now_ns))
@@ -163,12 +168,12 @@ class Fetching:
         return None
 
     def _spoil(self, file: File, holder: Holder, reason: LossReason) -> None:
-        """Takes note that a holder has no sound copy of a file."""
+        """Handles a missing or corrupt copy: retries the file if possible, and otherwise reports it as lost."""
         file.holders = [name for name in file.holders if name != holder.name]
         self._discard(file)
         if reason is LossReason.CORRUPT:
             file.damages += 1
-            file.holders.append(holder.name)  # it may have been damaged on the way
+            file.holders.append(holder.name)  # it may have been corrupted in transit
         if file.damages < DAMAGES_MAX and file.holders:
             self._release(file)
         else:
@@ -191,12 +196,13 @@ class Fetching:
     # ---- answers ---------------------------------------------------------------------------
 
     def _leave_others(self, connection: Connection) -> None:
-        """Leaves a request to others who were sent the same, because this holder does not have the first file."""
+        """Closes a connection whose holder lacks the first file of a hedged request, leaving it to the rivals."""
         file = connection.requests[0].files[0]
         file.holders = [name for name in file.holders if name != connection.holder.name]
         self._asking.close(connection)
 
     def _begin(self, connection: Connection, size: int) -> None:
+        """Handles the start of a file's data. A size that differs from the expected one counts as corruption."""
         request = connection.requests[0]
         file = request.files[0]
         if file.size not in (None, size):
@@ -211,17 +217,21 @@ class Fetching:
         return None
 
     def _cut(self, connection: Connection, request: Request, file: File) -> None:
-        """Asks for what an answer will not have, because it ends inside this file or with it."""
-        others = list(request.files)[1:]
+        """Handles an answer whose byte limit is used up by this file.
+
+        The request's later files are reassigned, and any remainder of this file is queued on the same connection.
+        """
+        later_files = list(request.files)[1:]
         request.files = type(request.files)([file])
-        for other in others:
-            self._release(other)
+        for later_file in later_files:
+            self._release(later_file)
         file.asked_to = file.written + request.left
         if file.asked_to != file.size:
             connection.rests.append(file)
         self._asking.stir(connection.holder)
 
     def _count(self, connection: Connection, size: int) -> None:
+        """Accounts for ``size`` written bytes, and completes the request if it reaches its limit mid-file."""
         request = connection.requests[0]
         file = request.files[0]
         file.written = file.written + size
@@ -232,7 +242,7 @@ class Fetching:
             self._asking.end_request(connection)
 
     def _pass(self, connection: Connection) -> File:
-        """Ends the answer about the file that was due, and returns the file."""
+        """Removes and returns the connection's current file, and completes the request if it was the last."""
         request = connection.requests[0]
         file = request.files.popleft()
         file.connection = None
@@ -241,6 +251,7 @@ class Fetching:
         return file
 
     def _put_off(self, connection: Connection, after_ns: int) -> None:
+        """Reassigns a declined request's files and pauses the holder, or fails it if it has been busy too long."""
         holder = connection.holder
         for file in connection.requests[0].leave(connection):
             self._release(file)
@@ -248,7 +259,7 @@ class Fetching:
         if holder.busy_since_ns is None:
             holder.busy_since_ns = self._asking.now_ns
         if self._asking.now_ns - holder.busy_since_ns < BUSY_NS:
-            least, most = BUSY_PAUSES_NS
-            return self._asking.pause(holder, min(max(least, after_ns), most))
+            pause_min_ns, pause_max_ns = BUSY_PAUSES_NS
+            return self._asking.pause(holder, min(max(pause_min_ns, after_ns), pause_max_ns))
         self._asking.close(connection)
         return self._asking.fail(holder)

@@ -1,7 +1,7 @@
-"""Gives input files to other machines: those on lists that a worker has made for drivers.
+"""Serves input files to other machines, from the file lists that a worker has created for drivers.
 
-A reader names a file by its number on the list, and its requests prove that it has the key of the list. So nothing else
-of the disk can be read, and no file that has changed since it was listed, except by growing.
+A reader names a file by its index in the list, and authenticates with the list's key. So no other file can be read, nor
+one that has changed since it was listed, except by appending.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ _BYTES = 256  # values of a byte
 
 
 class ListedFile(NamedTuple):
-    """A file on a list, as it was then.
+    """A file in a list, with its state at the time of listing.
 
     Attributes:
-        path: absolute.
-        packing: the format in which it is compressed, if it is.
-        checksum: of samples of its bytes, by which it is known when it has grown; None: it may not grow.
+        path: its absolute path.
+        packing: its compression format, if any.
+        checksum: a checksum of samples of its bytes, which identifies it after it has grown. None if it must not grow.
     """
 
     path: bytes
@@ -39,18 +39,18 @@ class ListedFile(NamedTuple):
     checksum: int | None = None
 
     def is_intact(self, fd: int) -> bool:
-        """Whether the open file is unchanged, or has only grown."""
+        """Returns whether the open file is unchanged, or has only grown."""
         if state_of(os.fstat(fd)) == self.state:
             return True
         return self.checksum is not None and prefix_checksum(fd, self.state.size, SAMPLED_BYTES) == self.checksum
 
 
 class InputList(NamedTuple):
-    """A list, as drivers get it.
+    """A list of input files, as sent to a driver.
 
     Attributes:
-        name, key: for requests.
-        addresses: of the data port that answers them.
+        name, key: identify and authenticate requests for its files.
+        addresses: the addresses of the data port that serves them.
     """
 
     name: str
@@ -66,12 +66,12 @@ def answer_input(out: Outgoing, end: ServerEnd, request: Request, files: Sequenc
     """Answers a request for a range of a file, or for how often a byte occurs in it.
 
     Raises:
-        InputError: the request makes no sense, or the file has changed while it was sent. The connection has to end.
+        InputError: the request is invalid, or the file changed while it was sent. The connection must be closed.
     """
     fetch = request.fetch
-    (number, *others) = request.fetch.names
-    if others or not number.isdecimal() or int(number) >= len(files) or fetch.partition >= _BYTES:
-        raise InputError("a request for a file that is not in the list")
+    (number, *extra_names) = request.fetch.names
+    if extra_names or not number.isdecimal() or int(number) >= len(files) or fetch.partition >= _BYTES:
+        raise InputError("the requested file is not in the list of inputs")
     file = files[int(number)]
     has_begun = False
     try:

@@ -1,4 +1,4 @@
-"""Sends pieces of files to one reader: straight from the page cache, or through a buffer where TLS needs to see them.
+"""Sends file ranges to one reader: with sendfile(2), or through a buffer if they must be encrypted.
 
 Small pieces are collected and sent together, so that a thousand small slices do not cost a thousand packets.
 """
@@ -13,15 +13,15 @@ from mrcore.errors import InputError
 
 BUFFER_BYTES = 256 << 10
 DIRECT_BYTES = 32 << 10
-"""A smaller piece costs less when it is copied into the buffer than when it is sent by itself."""
+"""The minimum size for sendfile(2). A smaller range is cheaper to copy into the buffer."""
 
 
 class Outgoing:
-    """What is sent to a reader.
+    """A buffered writer of bytes and file ranges to a reader's socket.
 
     Args:
-        peer: a connection; without TLS, one that blocks.
-        buffer: of ``BUFFER_BYTES`` bytes, and nobody else's until the last :meth:`flush`.
+        peer: the socket. Without TLS, it must be blocking.
+        buffer: ``BUFFER_BYTES`` bytes for this object's exclusive use until the last :meth:`flush`.
     """
 
     def __init__(self, peer: socket.socket, buffer: bytearray) -> None:
@@ -32,7 +32,7 @@ class Outgoing:
         self._is_corked = False
 
     def put(self, data: bytes | memoryview) -> None:
-        """Sends bytes that are in no file."""
+        """Sends bytes from memory, buffering them if they fit."""
         if self._used + len(data) > len(self._view):
             self.flush(more=True)
         if len(data) > len(self._view):
@@ -62,7 +62,7 @@ class Outgoing:
             size = size - read
 
     def flush(self, *, more: bool = False) -> None:
-        """Sends what is collected. With ``more``, other bytes follow at once, and the packet may wait for them."""
+        """Sends the buffered bytes. With ``more``, the kernel may hold back a partial packet for the next bytes."""
         used = self._used
         self._used = 0
         if more:

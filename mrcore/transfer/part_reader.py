@@ -1,7 +1,7 @@
-"""Reads parts of datasets: from the disk of this machine if it has them, else from any worker that does.
+"""Reads parts of cluster datasets: from the local disk if possible, otherwise from any worker that holds them.
 
-The bytes of a part are the same everywhere, so a reader goes on at the next byte with another holder when one dies, or
-finds its copy damaged. So copies that are damaged at different places still give all of the part.
+All copies of a part are identical, so if a holder dies or finds its copy corrupt, the reader resumes at the next byte
+from another holder. Copies that are corrupt at different offsets therefore still yield the whole part.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ if TYPE_CHECKING:
     from mrcore.storage.inputs.remote_files import RemoteFile, RemoteReader
 
 PAUSE_S = 0.5
-"""Between two rounds in which no holder has given anything."""
+"""The pause after all holders have failed, before they are tried again."""
 
 
 class _LacksError(ProtocolError):
-    """A holder does not have the part, or not as it was."""
+    """A holder's copy of the part is missing or corrupt."""
 
 
 class PartReader:
-    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader`. It has one connection at a time.
+    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader` for a dataset part, with one connection at a time.
 
     Args:
-        file: the part. Each of its addresses is one way to a holder.
-        path: as the user has it, for errors.
+        file: the part, with the addresses of all its holders.
+        path: the path as the user wrote it, for error messages.
     """
 
     def __init__(self, file: RemoteFile, path: bytes) -> None:
         self.file = file
         self._path = path
-        self._addresses = collections.deque(file.addresses)  # the next to ask first
+        self._addresses = collections.deque(file.addresses)  # the current holder is first
         self._connection: DataConnection | None = None
         self._lock = threading.Lock()
         self._stored: CheckedFile | None = None
@@ -51,35 +51,35 @@ class PartReader:
                 self._stored = CheckedFile(file.stored)
 
     def read(self, view: memoryview, offset: int) -> int:
-        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
+        """Fills ``view`` with the part's bytes from ``offset``, and returns their number, which is less at the end."""
         size = min(len(view), self.file.size - offset)
         if size <= 0:
             return 0
 
-        done = 0
-        while done < size:
-            done += self._read_some(view[done:size], offset + done)
-        return done
+        filled = 0
+        while filled < size:
+            filled += self._read_some(view[filled:size], offset + filled)
+        return filled
 
     def _read_some(self, view: memoryview, offset: int) -> int:
-        """Reads as many bytes as one holder gives."""
+        """Reads from the local copy or one holder, and returns the byte count, which is short if the holder fails."""
 
         def ask(connection: DataConnection) -> int:
             answer = _check(connection.ask(WHOLE, self.file.number, offset, len(view)), Kind.FILE)
-            done = 0
+            received = 0
             try:
-                while done < answer.behind:
-                    done += connection.receive_some(view[done : answer.behind])
+                while received < answer.behind:
+                    received += connection.receive_some(view[received : answer.behind])
             except CUT:
-                if not done:
+                if not received:
                     raise
                 self._hang_up()
-            return done
+            return received
 
         return self._try(lambda stored: stored.read_into(view, offset), ask)
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`."""
+        """Returns how often a byte value occurs in the part between ``start`` and ``stop``."""
         if start >= stop:
             return 0
         return self._try(
@@ -88,10 +88,10 @@ class PartReader:
         )
 
     def check(self) -> None:
-        """Does nothing: a part never changes. If somebody has removed its dataset, the next read says so."""
+        """Does nothing, since a part never changes. If its dataset was removed, the next read fails."""
 
     def close(self) -> None:
-        """Leaves the connection to the next reader, and closes the file."""
+        """Returns the connection to the pool, and closes the local file."""
         if self._connection is not None:
             keep_connection(self._addresses[0], self.file.list, self._connection)
             self._connection = None
@@ -104,20 +104,24 @@ class PartReader:
             self._connection.close()
             self._connection = None
 
-    def _try(self, look: Callable[[CheckedFile], int], ask: Callable[[DataConnection], int]) -> int:
-        """Looks on this disk, and then asks one holder after the other until there is an answer."""
+    def _try(self, read_local: Callable[[CheckedFile], int], ask: Callable[[DataConnection], int]) -> int:
+        """Returns the result of ``read_local`` on the local copy, falling back to ``ask`` on the holders."""
         with self._lock:
             if self._stored is not None:
                 try:
-                    return look(self._stored)
-                except (InputError, CorruptionError):  # its worker comes first among the holders, and notices, too
+                    return read_local(self._stored)
+                except (InputError, CorruptionError):  # the local worker is asked first, so it detects the problem too
                     self._stored.close()
                     self._stored = None
             return self._ask_all(ask)
 
     def _ask_all(self, ask: Callable[[DataConnection], int]) -> int:
-        give_up = time.monotonic() + PATIENCE_S
-        lacking = dict[str, None]()
+        """Calls ``ask`` on each holder in turn, and returns the first result.
+
+        Raises InputError if all copies are missing or corrupt, or if no holder responds within ``PATIENCE_S``.
+        """
+        deadline = time.monotonic() + PATIENCE_S
+        bad_copies = dict[str, None]()
         failures = 0
         while True:
             address = self._addresses[0]
@@ -130,13 +134,13 @@ class PartReader:
             except CUT as error:
                 self._hang_up()
                 if isinstance(error, _LacksError):
-                    lacking[address] = None
+                    bad_copies[address] = None
                 elif not is_new:
-                    continue  # the other side ends a connection on which nothing was asked for a while
+                    continue  # the server may have closed an idle connection, so reconnect
                 self._addresses.rotate(-1)
                 failures += 1
-                is_round = failures % len(self._addresses) == 0
-                if len(lacking) == len(self._addresses) or (is_round and time.monotonic() >= give_up):
+                tried_all = failures % len(self._addresses) == 0
+                if len(bad_copies) == len(self._addresses) or (tried_all and time.monotonic() >= deadline):
                     raise InputError(
                         f"cannot read: {shown(self._path)}: no worker serves it: {error}: check that 'mrcore cluster "
                         "ls' still lists it, and start the workers that hold its parts"
@@ -144,18 +148,18 @@ class PartReader:
             except MrcoreError:
                 self._hang_up()
                 raise
-            if is_round:
+            if tried_all:
                 time.sleep(PAUSE_S)
 
 
-def _check(answer: Answer, wanted: Kind) -> Answer:
+def _check(answer: Answer, expected: Kind) -> Answer:
     if answer.kind in (Kind.MISSING, Kind.DAMAGED):
-        raise _LacksError(f"its copy is {answer.kind.name.lower()}")
-    if answer.kind is not wanted:
+        raise _LacksError(f"the worker's copy is {answer.kind.name.lower()}")
+    if answer.kind is not expected:
         raise ProtocolError(f"it answers with {answer.kind.name.lower()}")
     return answer
 
 
 def open_reader(file: RemoteFile, path: bytes) -> RemoteReader:
-    """Returns what reads a remote file, or a part of a dataset."""
+    """Returns a reader for a remote file or a dataset part."""
     return PartReader(file, path) if file.hosts else PortReader(file, path)

@@ -1,7 +1,6 @@
-"""Reads files on the disks of other machines, by the data ports of the workers there; see
-:mod:`mrcore.storage.inputs.remote_files`.
+"""Reads files on other machines through their workers' data ports; see :mod:`mrcore.storage.inputs.remote_files`.
 
-If a connection breaks, the reader goes on with another one. So a worker that is started again is not missed.
+The reader reconnects after a broken connection, so it survives a restart of the worker.
 """
 
 from __future__ import annotations
@@ -27,20 +26,19 @@ if TYPE_CHECKING:
 
 DIAL_S = 5.0
 SILENCE_S = 20.0
-"""How long the other side may send nothing. It counts the bytes of a split in a fraction of that."""
+"""The receive timeout. Counting the bytes of a split takes the server only a fraction of it."""
 PATIENCE_S = 30.0
-"""How long a file is asked for again before that is an error. A worker that is started again is back by then, and so is
-one whose network was cut for as long as a lease."""
+"""How long to retry a read. This covers a worker's restart, or a network outage as long as a lease."""
 _PAUSE_S = 0.5
-CUT = (OSError, ProtocolError, AuthenticationError)  # of a connection: another one may do better
+CUT = (OSError, ProtocolError, AuthenticationError)  # errors after which a new connection may succeed
 
 
 class PortReader:
-    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader`. It has one connection at a time.
+    """A :class:`mrcore.storage.inputs.remote_files.RemoteReader` for a worker's file, with one connection at a time.
 
     Args:
-        file: where it is.
-        path: as the user has it, for errors.
+        file: the file and its location.
+        path: the path as the user wrote it, for error messages.
     """
 
     def __init__(self, file: RemoteFile, path: bytes) -> None:
@@ -50,7 +48,7 @@ class PortReader:
         self._lock = threading.Lock()
 
     def read(self, view: memoryview, offset: int) -> int:
-        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.read`."""
+        """Fills ``view`` with the file's bytes from ``offset``, and returns their number, which is less at the end."""
         size = min(len(view), self.file.size - offset)
         if size <= 0:
             return 0
@@ -63,7 +61,7 @@ class PortReader:
         return self._try(ask)
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.count`."""
+        """Returns how often a byte value occurs in the file between ``start`` and ``stop``."""
         if start >= stop:
             return 0
         return self._try(
@@ -73,7 +71,7 @@ class PortReader:
         )
 
     def check(self) -> None:
-        """See :meth:`mrcore.storage.inputs.remote_files.RemoteReader.check`."""
+        """Raises InputError if the file has changed since it was listed. Does nothing if the worker is unreachable."""
         try:
             with contextlib.closing(_dial(self.file)) as connection:
                 _check(connection.ask(0, self.file.number, 0, 1), Kind.COUNT, self._path)
@@ -81,14 +79,14 @@ class PortReader:
             return
 
     def close(self) -> None:
-        """Ends the connection, if there is one."""
+        """Closes the connection, if there is one."""
         if self._connection is not None:
             self._connection.close()
             self._connection = None
 
     def _try(self, ask: Callable[[DataConnection], int]) -> int:
-        """Asks on the connection that is there, or on a new one, until there is an answer."""
-        give_up = time.monotonic() + PATIENCE_S
+        """Returns the result of ``ask``, reconnecting and retrying for up to ``PATIENCE_S``."""
+        deadline = time.monotonic() + PATIENCE_S
         while True:
             with self._lock:
                 is_new = self._connection is None
@@ -98,7 +96,7 @@ class PortReader:
                     return ask(self._connection)
                 except CUT as error:
                     self.close()
-                    if is_new and time.monotonic() >= give_up:
+                    if is_new and time.monotonic() >= deadline:
                         raise InputError(
                             f"cannot read: {shown(self._path)}: the worker on {self.file.host} does not answer: "
                             f"{error}: start it, and run the job again"
@@ -106,34 +104,35 @@ class PortReader:
                 except MrcoreError:
                     self.close()
                     raise
-            if is_new:  # the other side ends a connection on which nothing was asked for a while
+            if is_new:  # no pause for a reused connection, which the server may have closed as idle
                 time.sleep(_PAUSE_S)
 
 
-def _check(answer: Answer, wanted: Kind, path: bytes) -> Answer:
-    """Returns an answer of the wanted kind."""
+def _check(answer: Answer, expected: Kind, path: bytes) -> Answer:
+    """Returns the answer if it has the expected kind, and raises otherwise. After BUSY, it first waits as requested."""
     if answer.kind is Kind.BUSY:
         time.sleep(answer.value / 1000)
-        raise ConnectionAbortedError("it is busy")
+        raise ConnectionAbortedError("the worker is busy")
     if answer.kind is Kind.MISSING:
         raise changed(path)
-    if answer.kind is not wanted:
+    if answer.kind is not expected:
         raise ProtocolError(f"it answers with {answer.kind.name.lower()}")
     return answer
 
 
 def _dial(file: RemoteFile) -> DataConnection:
-    last: Exception = ProtocolError("it has no address")
+    """Returns a connection to the first reachable address of a file, or raises the last error."""
+    last_error: Exception = ProtocolError("the worker has no address")
     for address in file.addresses:
         try:
             return DataConnection(address, file.list, file.key)
         except CUT as error:
-            last = error
-    raise last
+            last_error = error
+    raise last_error
 
 
 class DataConnection:
-    """A connection to a data port. Its errors are those of :data:`CUT`."""
+    """A blocking connection to a data port. Its methods raise the errors in :data:`CUT`."""
 
     def __init__(self, address: str, job: str, key: bytes) -> None:
         host, _, port = address.removeprefix(PLAIN).rpartition(":")
@@ -150,13 +149,13 @@ class DataConnection:
             raise
 
     def _agree(self, host: str) -> bytes:
-        """Begins TLS, and returns the binding."""
+        """Performs the TLS handshake, and returns the hash of the server's certificate."""
         peer = dialler_context().wrap_socket(self._peer, server_hostname=host)
         self._peer = peer
         return binding_of(peer)
 
     def ask(self, partition: int, number: int, offset: int, bytes_max: int) -> Answer:
-        """Sends a request, and returns the head of its answer."""
+        """Requests the file with index ``number`` in the list, and returns the header of the answer."""
         self._peer.sendall(self._end.ask(partition, [str(number)], offset, bytes_max))
         return self.answer()
 
@@ -165,11 +164,11 @@ class DataConnection:
         self._peer.sendall(self._end.give(part, upload, size, data, check))
 
     def answer(self) -> Answer:
-        """Returns the head of the next answer."""
+        """Returns the header of the next answer."""
         return self._end.answer(self._receive(ANSWER_BYTES))
 
     def wait_longer(self, silence_s: float) -> None:
-        """Lets the other side be silent for so long from now on."""
+        """Sets the socket's timeout in seconds."""
         self._peer.settimeout(silence_s)
 
     def _receive(self, size: int) -> bytes:
@@ -179,18 +178,18 @@ class DataConnection:
         return bytes(data)
 
     def receive(self, view: memoryview) -> None:
-        """Fills a buffer with the bytes that follow."""
-        at = 0
-        while at < len(view):
-            at += self.receive_some(view[at:])
+        """Receives exactly enough bytes to fill the buffer."""
+        filled = 0
+        while filled < len(view):
+            filled += self.receive_some(view[filled:])
 
     def receive_some(self, view: memoryview) -> int:
-        """Fills the beginning of a buffer with the bytes that are there, and returns how many: at least one."""
+        """Receives at least one byte into the buffer, and returns the number received."""
         count = self._peer.recv_into(view)
         if not count:
-            raise ProtocolError("it closed the connection")
+            raise ProtocolError("the worker closed the connection")
         return count
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Closes the connection."""
         self._peer.close()

@@ -1,18 +1,17 @@
-"""The data port of a worker: gives outputs that are in its folders to those that hold the key of their job.
+"""The data port of a worker, which serves a job's outputs to readers that hold the job's key.
 
-Readers ask for whole files, or for one partition of run files (``docs/reference/formats/fetch.md``). Of a run file,
-only the footer is read for that; its blocks go from the page cache to the network as they are.
+Readers request whole files, or one partition of run files (``docs/reference/formats/fetch.md``). For a partition, only
+the run file's footer is parsed; its blocks go unchanged from the page cache to the network.
 
-Each connection has a thread. It waits in system calls most of the time, and these release the interpreter's lock. Up to
-``STREAMS_MAX`` requests are answered at a time, and to others the server says when to ask again.
+Each connection has a thread, which spends most of its time in system calls that release the GIL. Up to ``STREAMS_MAX``
+requests are served at a time, and further ones get BUSY with a retry delay.
 
-Members of the cluster say things to each other here, too (:mod:`mrcore.wire.member_messages`). The server passes these
-on, and answers only the first one.
+Members of the cluster also send messages here (:mod:`mrcore.wire.member_messages`). The server passes them to a
+callback, and answers only the first on each connection.
 
-What an unauthenticated peer can do: hold a connection for ``REQUEST_S`` seconds, and make the server keep one frame of
-60 KiB. When there are too many unauthenticated peers, the oldest goes, of those from the host that has the most. So
-however many connections one of them opens, readers get through. What a reader can have is in
-:mod:`mrcore.transfer.served_file`.
+An unauthenticated peer can hold a connection for ``REQUEST_S`` seconds, and make the server buffer one frame of 60 KiB.
+When there are too many such peers, the oldest connection of the host with the most is closed, so one host cannot lock
+out readers. :mod:`mrcore.transfer.served_file` determines which files a reader can access.
 """
 
 from __future__ import annotations
@@ -57,16 +56,16 @@ if TYPE_CHECKING:
 
 STREAMS_MAX = 64  # requests that are answered at a time
 CONNECTIONS_MAX = 1024  # further ones are closed at once
-UNAUTHENTICATED_MAX = 256  # of these, so many at most that have not asked for anything with a key
-REQUEST_S = 10  # from the last answer, or the beginning, until a whole request is there
-MEMBER_S = 60  # in which a member has to say something
-TAKE_S = 10  # in which a reader has to take something
+UNAUTHENTICATED_MAX = 256  # connections that have not yet sent an authenticated request
+REQUEST_S = 10  # timeout for a complete request, from the last answer or the start of the connection
+MEMBER_S = 60  # idle timeout of a membership connection
+TAKE_S = 10  # timeout for a reader that accepts no data
 BUSY_MS = 200
 RECEIVE_BYTES = 64 << 10
 
 
 class Held(NamedTuple):
-    """The outputs of one job: all that have the name of one, in a folder. Or what somebody else gives."""
+    """A key and the data that it unlocks: a job's outputs in ``folder``, or a custom ``answer`` function."""
 
     key: bytes
     folder: bytes
@@ -74,15 +73,15 @@ class Held(NamedTuple):
 
 
 class SegmentServer:
-    """Listens in threads of its own until it is closed; a context manager that does.
+    """A data port server that runs in background threads. As a context manager, it closes itself.
 
     Args:
         listener: a listening TCP socket, which the server closes.
-        tls: without it, whoever hears the network can read the files, but not ask for any.
+        tls: the server context. Without TLS, an eavesdropper can read files in transit, but cannot request any.
         binding: SHA-256 of the certificate of ``tls``, in DER.
 
     Attributes:
-        counts: has the bytes of outputs that it has sent; the fetchers of the same worker count there, too.
+        counts: counts the output bytes sent. The same worker's fetchers share these counters.
     """
 
     def __init__(self, listener: socket.socket, tls: ssl.SSLContext | None = None, binding: bytes = UNBOUND) -> None:
@@ -91,41 +90,41 @@ class SegmentServer:
         self._binding = binding
         self.counts = TransferCounts()
         self._jobs: dict[str, Held] = {}
-        self._members: dict[str, bytes] = {}  # keys by the names for which they stand
+        self._members: dict[str, bytes] = {}  # membership keys by name
         self._hear: Callable[[bytes], None] = lambda body: None
-        self._buffers: list[bytearray | None] = [None] * STREAMS_MAX  # each stream needs one; made when first needed
+        self._buffers: list[bytearray | None] = [None] * STREAMS_MAX  # one per concurrent request, allocated lazily
         self._lock = threading.Lock()
         self._proofs = Proofs()
         self._peers: dict[socket.socket, threading.Thread] = {}
-        self._unauthenticated: dict[socket.socket, str] = {}  # and their hosts, the oldest first
+        self._unauthenticated: dict[socket.socket, str] = {}  # socket -> host, the oldest first
         self._is_closing = threading.Event()
         self._accepting = threading.Thread(target=self._accept, name="data-port", daemon=True)
         self._accepting.start()
 
     def serve(self, job: str, key: bytes, folder: bytes) -> None:
-        """Gives outputs in a folder to those that hold a key, which has ``KEY_BYTES`` bytes that nobody can guess."""
+        """Serves a job's outputs in a directory to holders of ``key``, which is ``KEY_BYTES`` unguessable bytes."""
         assert len(key) == KEY_BYTES
         self._jobs[job] = Held(key, folder)
 
     def serve_inputs(self, name: str, key: bytes, inputs: Sequence[ListedFile]) -> None:
-        """Gives the input files on a list to those that hold a key."""
+        """Serves a list of input files to holders of ``key``."""
         self.serve_by(name, key, functools.partial(answer_input, files=inputs))
 
     def serve_by(self, name: str, key: bytes, answer: Answerer) -> None:
-        """Has requests of those that hold a key answered by a function, on the thread of their connection."""
+        """Routes authenticated requests for ``name`` to ``answer``, which runs on the connection's thread."""
         self._jobs[name] = Held(key, b"", answer)
 
     def hear_members(self, keys: Mapping[str, bytes], hear: Callable[[bytes], None]) -> None:
-        """Passes on what members say that hold one of some keys. ``hear`` is called on any thread, and may not wait."""
+        """Passes membership messages under any of ``keys`` to ``hear``, which runs on any thread and must not block."""
         self._hear = hear
         self._members = dict(keys)
 
     def forget(self, job: str) -> None:
-        """Gives nothing of a job any more. An answer that has begun goes on."""
+        """Stops serving a job. Answers in progress continue."""
         self._jobs.pop(job, None)
 
     def close(self) -> None:
-        """Closes all connections, and returns when no thread is left."""
+        """Closes all connections, and waits for all threads to end."""
         self._is_closing.set()
         with contextlib.suppress(OSError):
             self._listener.shutdown(socket.SHUT_RDWR)
@@ -147,39 +146,40 @@ class SegmentServer:
     def _accept(self) -> None:
         while not self._is_closing.is_set():
             try:
-                peer, place = self._listener.accept()
-            except OSError:  # it is closed, or there are too many open files
+                peer, sockaddr = self._listener.accept()
+            except OSError:  # the listener is closed, or there are too many open files
                 self._is_closing.wait(0.05)
                 continue
-            self._begin(peer, place[0])
+            self._begin(peer, sockaddr[0])
 
     def _begin(self, peer: socket.socket, host: str) -> None:
+        """Starts the thread of an accepted connection, enforcing the limits on total and unauthenticated peers."""
         if self._tls is not None:
             try:
                 peer = self._tls.wrap_socket(peer, server_side=True, do_handshake_on_connect=False)
-            except OSError:  # it is gone already
+            except OSError:  # the peer has already disconnected
                 return peer.close()
         thread = threading.Thread(target=self._look_after, args=(peer,), name="data-port-reader", daemon=True)
         with self._lock:
-            is_welcome = len(self._peers) < CONNECTIONS_MAX
-            if is_welcome:
+            has_capacity = len(self._peers) < CONNECTIONS_MAX
+            if has_capacity:
                 self._peers[peer] = thread
                 self._unauthenticated[peer] = host
             if len(self._unauthenticated) > UNAUTHENTICATED_MAX:
-                most = collections.Counter(self._unauthenticated.values()).most_common(1)[0][0]
-                oldest = next(one for one, its in self._unauthenticated.items() if its == most)
+                busiest_host = collections.Counter(self._unauthenticated.values()).most_common(1)[0][0]
+                oldest = next(sock for sock, sock_host in self._unauthenticated.items() if sock_host == busiest_host)
                 del self._unauthenticated[oldest]
                 _interrupt(oldest)
-        if not is_welcome:
+        if not has_capacity:
             return peer.close()
         try:
             return thread.start()
-        except RuntimeError:  # the system has no thread for it
+        except RuntimeError:  # the system cannot create another thread
             return self._end(peer)
 
     def _look_after(self, peer: socket.socket) -> None:
         try:
-            # A reader that breaks the rules, stalls or is gone loses its connection. It knows what to do then.
+            # Disconnect a reader that violates the protocol, stalls or is gone. Retrying is up to the reader.
             with contextlib.suppress(OSError, MrcoreError):
                 self._converse(peer)
         finally:
@@ -192,92 +192,97 @@ class SegmentServer:
             peer.close()
 
     def _converse(self, peer: socket.socket) -> None:
-        end = ServerEnd(os.urandom(NONCE_BYTES), self._key_of, self._binding)
+        """Performs the TLS handshake and greeting, then serves requests until the peer disconnects or times out."""
+        protocol = ServerEnd(os.urandom(NONCE_BYTES), self._key_of, self._binding)
         peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         peer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", *divmod(int(TAKE_S * 1e6), 10**6)))
         peer.settimeout(REQUEST_S)
         deadline = time.monotonic() + REQUEST_S
         if self._tls is not None:
             peer.do_handshake()  # type: ignore[attr-defined]  # an SSLSocket
-        peer.sendall(end.greeting)
+        peer.sendall(protocol.greeting)
         with contextlib.closing(ServedFile(self._proofs)) as file:
             while data := _receive(peer, deadline):
-                for request in end.feed(data):
+                for request in protocol.feed(data):
                     if peer in self._unauthenticated:  # it has proved that it holds a key
                         with self._lock:
                             self._unauthenticated.pop(peer, None)
-                    # Without TLS, the kernel waits for the reader: one call sends a whole range.
+                    # Without TLS, use a blocking socket, so that one sendfile call sends a whole range.
                     peer.settimeout(None if self._tls is None else TAKE_S)
                     if isinstance(request, Told):
-                        self._listen(peer, end, request)
+                        self._listen(peer, protocol, request)
                     else:
-                        self._answer(peer, end, request, file)
+                        self._answer(peer, protocol, request, file)
                     deadline = time.monotonic() + (MEMBER_S if isinstance(request, Told) else REQUEST_S)
 
     def _key_of(self, job: str) -> bytes | None:
-        held = self._jobs.get(job)
-        return self._members.get(job) if held is None else held.key
+        source = self._jobs.get(job)
+        return self._members.get(job) if source is None else source.key
 
-    def _listen(self, peer: socket.socket, end: ServerEnd, told: Told) -> None:
-        if told.key not in self._members.values():
+    def _listen(self, peer: socket.socket, protocol: ServerEnd, message: Told) -> None:
+        """Delivers a membership message, or acknowledges the empty message that opens a connection."""
+        if message.key not in self._members.values():
             raise AuthenticationError("a peer with read-only access sent a membership message")
-        if told.body:
-            process_clock().receive(told.stamp)
-            self._hear(told.body)
+        if message.body:
+            process_clock().receive(message.stamp)
+            self._hear(message.body)
         else:
-            peer.sendall(end.answer(told, 0, Kind.HEARD))
+            peer.sendall(protocol.answer(message, 0, Kind.HEARD))
 
-    def _answer(self, peer: socket.socket, end: ServerEnd, request: Request, file: ServedFile) -> None:
-        held = self._jobs.get(request.asked.job)
-        if held is None:  # it was forgotten just now
+    def _answer(self, peer: socket.socket, protocol: ServerEnd, request: Request, file: ServedFile) -> None:
+        """Serves one request with a pooled buffer, or answers BUSY if all buffers are in use."""
+        source = self._jobs.get(request.asked.job)
+        if source is None:  # forget() was called after the request was authenticated
             raise InputError("the outputs of this job are gone")
         try:
             buffer = self._buffers.pop() or bytearray(BUFFER_BYTES)
         except IndexError:
-            return peer.sendall(end.answer(request, 0, Kind.BUSY, BUSY_MS))
+            return peer.sendall(protocol.answer(request, 0, Kind.BUSY, BUSY_MS))
         try:
-            if held.answer is not None:
-                return held.answer(Outgoing(peer, buffer), end, request)
-            return self.counts.add("bytes_out", _send_files(Outgoing(peer, buffer), end, request, held.folder, file))
+            if source.answer is not None:
+                return source.answer(Outgoing(peer, buffer), protocol, request)
+            return self.counts.add(
+                "bytes_out", _send_files(Outgoing(peer, buffer), protocol, request, source.folder, file)
+            )
         finally:
             self._buffers.append(buffer)
 
 
-def _send_files(out: Outgoing, end: ServerEnd, request: Request, folder: bytes, file: ServedFile) -> int:
-    """Answers a request for outputs; returns how many bytes of them it has sent."""
+def _send_files(out: Outgoing, protocol: ServerEnd, request: Request, folder: bytes, file: ServedFile) -> int:
+    """Answers a request for outputs, and returns the number of file bytes sent."""
     offset = request.fetch.offset
-    left = request.fetch.bytes_max
-    for place, name in enumerate(request.fetch.names):
-        found = file.open(folder, name, request.fetch.partition, request.fetch.keys)
-        if isinstance(found, Kind):
-            out.put(end.answer(request, place, found))
+    remaining = request.fetch.bytes_max
+    for index, name in enumerate(request.fetch.names):
+        content = file.open(folder, name, request.fetch.partition, request.fetch.keys)
+        if isinstance(content, Kind):
+            out.put(protocol.answer(request, index, content))
         else:
-            size = bytes_behind(found.size, offset, left)
+            size = bytes_behind(content.size, offset, remaining)
             has_proof = isinstance(request.fetch, Prove) and request.fetch.partition != WHOLE
             proof = file.prove(request.fetch.partition) if has_proof else b""
-            out.put(end.answer(request, place, Kind.FILE, found.size) + proof)
-            for piece in found.cut(offset, size):
-                out.put(piece) if isinstance(piece, bytes) else out.copy(found.fd, *piece)
-            left -= size
+            out.put(protocol.answer(request, index, Kind.FILE, content.size) + proof)
+            for piece in content.cut(offset, size):
+                out.put(piece) if isinstance(piece, bytes) else out.copy(content.fd, *piece)
+            remaining -= size
         offset = 0
-        if not left:
+        if not remaining:
             break
     else:
-        file.close()  # the reader has all of it
+        file.close()  # fully sent, so it need not stay open
     out.flush()
-    return request.fetch.bytes_max - left
+    return request.fetch.bytes_max - remaining
 
 
 def _receive(peer: socket.socket, deadline: float) -> bytes:
-    """Returns bytes of a reader; none if it has ended the connection or is too slow."""
-    left = deadline - time.monotonic()
-    if left <= 0:
+    """Returns received bytes, or empty bytes if the peer has disconnected or the deadline has already passed."""
+    remaining_s = deadline - time.monotonic()
+    if remaining_s <= 0:
         return b""
-    peer.settimeout(left)
+    peer.settimeout(remaining_s)
     return peer.recv(RECEIVE_BYTES)
 
 
 def _interrupt(peer: socket.socket) -> None:
-    """Ends what a thread waits for on a connection. The method of an SSLSocket would take its state away from there."""
+    """Unblocks a connection's thread. Bypasses ``SSLSocket.shutdown``, which would drop TLS state that is in use."""
     with contextlib.suppress(OSError):
         socket.socket.shutdown(peer, socket.SHUT_RDWR)

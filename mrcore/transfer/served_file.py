@@ -1,7 +1,7 @@
-"""The file that a data port gives to a reader: all of it, or one partition of a run file as a run file of its own.
+"""Opens a file for the data port: the whole file, or one partition of a run file presented as a run file.
 
-A name that is not that of an output is never opened (:mod:`mrcore.base.ids`), so no name leads out of the folder.
-Neither are links and files of other users.
+Only valid output names are opened (:mod:`mrcore.base.ids`), so no name can escape the directory. Symlinks and files of
+other users are refused.
 """
 
 from __future__ import annotations
@@ -27,26 +27,29 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.run_slices import Keys, Piece
 
 COPY = b".copy"
-"""Stands behind the name of a copy of another worker's output. Attempts here must not take the copy for the output,
-because they may have been given slices of it before the copy came."""
+"""The suffix of a replica of another worker's output.
+
+Local attempts must not mistake the replica for the output, because they may have received slices of it before the
+replica arrived.
+"""
 
 DIGESTS_MAX = 1 << 20
-"""Most digests of partitions that a server remembers: some 80 MiB."""
+"""The most partition digests that a server caches: about 80 MiB."""
 
 
 class Content(NamedTuple):
-    """What a reader gets of a file: its bytes piece by piece."""
+    """The data to send for a file: a sequence of literal bytes and (offset, size) ranges of ``fd``."""
 
     fd: int
     size: int
     pieces: Sequence[Piece]
 
     def cut(self, offset: int, size: int) -> Iterator[Piece]:
-        """Yields what makes up ``size`` bytes from byte ``offset`` of the content on."""
+        """Yields the pieces, trimmed, that cover ``size`` bytes of the content from ``offset`` on."""
         for piece in self.pieces:
-            whole = len(piece) if isinstance(piece, bytes) else piece[1]
-            start = min(offset, whole)
-            end = min(offset + size, whole)
+            piece_size = len(piece) if isinstance(piece, bytes) else piece[1]
+            start = min(offset, piece_size)
+            end = min(offset + size, piece_size)
             offset = offset - start
             size = size - (end - start)
             if start < end:
@@ -54,24 +57,24 @@ class Content(NamedTuple):
 
 
 class Proofs:
-    """Proves that slices are parts of run files on which workers have agreed
-    (:mod:`mrcore.storage.outputs.output_digests`).
+    """Builds proofs that a slice belongs to a run file on which workers have agreed.
 
-    For the first slice of a file it reads all of that. It remembers what it has found, up to ``DIGESTS_MAX``.
+    The first proof for a file reads the whole file. Its digests are then cached, up to ``DIGESTS_MAX`` in total. See
+    :mod:`mrcore.storage.outputs.output_digests`.
     """
 
     def __init__(self) -> None:
-        self._leaves: dict[bytes, Sequence[bytes]] = {}  # by path; the one that was asked for last is behind the others
+        self._leaves: dict[bytes, Sequence[bytes]] = {}  # by path, least recently used first
         self._count = 0
         self._lock = threading.Lock()
 
     def get(self, path: bytes, partition: int) -> bytes:
-        """Returns the proof of a slice, as it is sent: the number of its digests, and these.
+        """Returns the proof of a slice in wire format: the number of digests, followed by the digests.
 
         Raises:
             InputError: the file cannot be read any more.
         """
-        with self._lock:  # others would read the same file at the same time
+        with self._lock:  # otherwise several threads would read the same file at once
             leaves = self._leaves.pop(path, None)
             if leaves is None:
                 leaves = leaves_of(path)
@@ -84,7 +87,7 @@ class Proofs:
 
 
 class ServedFile:
-    """The file that a reader got last. It stays open, because large ones are asked for in many pieces."""
+    """The file last served on a connection. It stays open, because a large file takes many requests."""
 
     def __init__(self, proofs: Proofs) -> None:
         self._proofs = proofs
@@ -99,7 +102,7 @@ class ServedFile:
         self._stack.close()
 
     def open(self, folder: bytes, name: str, partition: int, keys: Keys | None = None) -> Content | Kind:
-        """Returns the content of a file, until the next one is opened; MISSING or DAMAGED if there is none."""
+        """Opens a file or slice and returns its content, valid until the next call; or returns MISSING or DAMAGED."""
         if self._content is not None and self._what == (folder, name, partition, keys):
             return self._content
         self.close()
@@ -111,7 +114,7 @@ class ServedFile:
         try:
             self._content = self._open_whole(path) if partition == WHOLE else self._open_slice(path, partition, keys)
         except InputError:
-            return Kind.MISSING  # or not ours, or not readable: the task that wrote it has to run again
+            return Kind.MISSING  # also if unreadable or another user's: the task that wrote it must run again
         except CorruptionError:
             return Kind.DAMAGED
         self._what = (folder, name, partition, keys)
@@ -119,7 +122,7 @@ class ServedFile:
         return self._content
 
     def prove(self, partition: int) -> bytes:
-        """Returns the proof of the slice that is open, as it is sent; see :class:`Proofs`."""
+        """Returns the proof of the open slice in wire format; see :class:`Proofs`."""
         return self._proofs.get(self._path, partition)
 
     def _open_whole(self, path: bytes) -> Content:
@@ -131,12 +134,12 @@ class ServedFile:
 
     def _open_slice(self, path: bytes, partition: int, keys: Keys | None) -> Content:
         reader = self._stack.enter_context(RunReader(path))
-        found = slice_of(reader, partition, keys)
-        return Content(reader.fileno(), found.size, (found.head, *found.ranges, found.tail))
+        run_slice = slice_of(reader, partition, keys)
+        return Content(reader.fileno(), run_slice.size, (run_slice.head, *run_slice.ranges, run_slice.tail))
 
 
 def is_output(name: str) -> bool:
-    """Whether this is the name of a task's or an attempt's output, or of a part file that such an output lists."""
+    """Returns whether this names a task's or an attempt's output, or a part file that such an output lists."""
     output, mark, number = name.partition(".part-")
     try:
         parse_attempt(output if output.count(".") == 3 else f"{output}.0")

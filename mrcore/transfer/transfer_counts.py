@@ -13,7 +13,7 @@ from mrcore.wire.cluster_fields import FIRST_BYTE_NS
 
 
 class TransferCounts:
-    """Totals since the process began. Any thread may call this object."""
+    """Thread-safe transfer counters, as totals since the process started."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -25,7 +25,7 @@ class TransferCounts:
             self._totals[name] = self._totals.get(name, 0) + amount
 
     def add_answer(self, took_ns: int) -> None:
-        """Counts how long a request has waited for the first byte of its answer."""
+        """Records a request's time to first byte in the histogram."""
         self.add(f"first_byte_{bisect.bisect_left(FIRST_BYTE_NS, took_ns)}")
         self.add("first_byte_ns", took_ns)
 
