@@ -254,11 +254,11 @@ class Fetcher:
                 self._links[number].has_news.notify()
             case Close(number):
                 self._close_link(number)
-            case Discard(one) if one.key in self._files:
-                self._forget(self._files.pop(one.key))
-            case ReportLost(one, reason):
+            case Discard(source) if source.key in self._files:
+                self._forget(self._files.pop(source.key))
+            case ReportLost(source, reason):
                 self._counts.add(reason.value)
-                self._hedged.pop(one.key, None)
+                self._hedged.pop(source.key, None)
                 self._news.append(action)
 
     def _close_link(self, number: int) -> None:

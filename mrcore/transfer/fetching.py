@@ -136,7 +136,7 @@ class Fetching:
 
     def _insist(self, file: File) -> None:
         """Retries a lost file, giving each holder that was given up one more try after a pause."""
-        for holder in [one for name in file.holders if (one := self._asking.holders[name]).is_given_up]:
+        for holder in [candidate for name in file.holders if (candidate := self._asking.holders[name]).is_given_up]:
             self._asking.try_again(holder)
         self._begin_again(file, file.input)
         self._release(file)

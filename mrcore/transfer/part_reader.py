@@ -156,7 +156,7 @@ def _check(answer: Answer, expected: Kind) -> Answer:
     if answer.kind in (Kind.MISSING, Kind.DAMAGED):
         raise _LacksError(f"the worker's copy is {answer.kind.name.lower()}")
     if answer.kind is not expected:
-        raise ProtocolError(f"it answers with {answer.kind.name.lower()}")
+        raise ProtocolError(f"the worker answers with {answer.kind.name.lower()}, expected {expected.name.lower()}")
     return answer
 
 

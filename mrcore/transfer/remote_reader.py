@@ -116,7 +116,7 @@ def _check(answer: Answer, expected: Kind, path: bytes) -> Answer:
     if answer.kind is Kind.MISSING:
         raise changed(path)
     if answer.kind is not expected:
-        raise ProtocolError(f"it answers with {answer.kind.name.lower()}")
+        raise ProtocolError(f"the worker answers with {answer.kind.name.lower()}, expected {expected.name.lower()}")
     return answer
 
 
