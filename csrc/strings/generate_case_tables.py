@@ -55,7 +55,7 @@ def write(unicode_data: list[str], folder: Path) -> None:
     kind_of = {pair: kind for kind, pair in enumerate(kinds)}
     index, kind = two_stage([kind_of[pair] for pair in steps], BLOCK)
     lines = [
-        f"/* Unicode {VERSION}, written by generate_case_tables.py; mr_case_tables.h says what is what. */",
+        f"/* Unicode {VERSION}, written by generate_case_tables.py; mr_case_tables.h describes the tables. */",
         '#include "strings/mr_case_tables.h"',
         *array("uint8_t mr_case_index[]", index),
         *array("uint8_t mr_case_kind[]", kind),

@@ -46,7 +46,7 @@ def write(folder: Path) -> None:
             specials.append(f"{{{','.join(map(str, points))}}}")
     index, blocks = two_stage(properties, BLOCK)
     lines = [
-        f"/* Unicode {VERSION}, written by generate_letter_tables.py; mr_letter_tables.h says what is what. */",
+        f"/* Unicode {VERSION}, written by generate_letter_tables.py; mr_letter_tables.h describes the tables. */",
         '#include "strings/mr_letter_tables.h"',
         *array("uint8_t mr_letter_index[]", index),
         *array("uint8_t mr_letter_properties[]", blocks),

@@ -138,7 +138,7 @@ def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> Non
     fold_index, fold_kind = two_stage([kind_of[delta] for delta in step], FOLD_BLOCK)
     ascii_bytes = [c + fold * step[c] if token[c] else 0x0A for fold in (0, 1) for c in range(128)]
     lines = [
-        f"/* Unicode {VERSION}, written by generate_unicode_tables.py; mr_unicode_tables.h says what is what. */",
+        f"/* Unicode {VERSION}, written by generate_unicode_tables.py; mr_unicode_tables.h describes the tables. */",
         '#include "strings/mr_unicode_tables.h"',
         *array("uint8_t mr_unicode_ascii[256]", ascii_bytes),
         *array("uint8_t mr_unicode_token_index[]", token_index),

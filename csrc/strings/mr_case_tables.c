@@ -1,4 +1,4 @@
-/* Unicode 16.0.0, written by generate_case_tables.py; mr_case_tables.h says what is what. */
+/* Unicode 16.0.0, written by generate_case_tables.py; mr_case_tables.h describes the tables. */
 #include "strings/mr_case_tables.h"
 
 const uint8_t mr_case_index[] = {

@@ -1,4 +1,4 @@
-/* Unicode 16.0.0, written by generate_letter_tables.py; mr_letter_tables.h says what is what. */
+/* Unicode 16.0.0, written by generate_letter_tables.py; mr_letter_tables.h describes the tables. */
 #include "strings/mr_letter_tables.h"
 
 const uint8_t mr_letter_index[] = {

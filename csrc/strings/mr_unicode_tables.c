@@ -1,4 +1,4 @@
-/* Unicode 16.0.0, written by generate_unicode_tables.py; mr_unicode_tables.h says what is what. */
+/* Unicode 16.0.0, written by generate_unicode_tables.py; mr_unicode_tables.h describes the tables. */
 #include "strings/mr_unicode_tables.h"
 
 const uint8_t mr_unicode_ascii[256] = {

@@ -56,7 +56,7 @@ class End(enum.Enum):
     NEXT = "the file is complete, so a last line without its end is a line; the next file is read from its beginning"
     FINISHED = "the file is complete as with NEXT, and nothing comes after it"
     PAUSED = "a line without its end is left as with LEFT, and nothing comes for now"
-    TRUNCATED = "somebody emptied the file; what is there now is read from its beginning"
+    TRUNCATED = "another process truncated the file; its new content is read from the beginning"
 
 
 class Rules(msgspec.Struct, frozen=True):
