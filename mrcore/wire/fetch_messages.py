@@ -1,4 +1,4 @@
-"""What a reader of outputs and the worker that holds them say to each other, on a connection of its own.
+"""The data port protocol, with which a reader fetches files from the worker that holds them.
 
 ``docs/reference/formats/fetch.md`` has a worked example. Each side sends a magic and a nonce. Then the reader sends
 requests, each for some files of one job, and the server answers file after file, in the order in which they were asked
@@ -30,21 +30,20 @@ An answer carries the size of its file minus ``offset``, or the rest of ``bytes_
 ``bytes_max`` is used up, the remaining names get no answer. After a disconnect, the reader resumes at the next byte,
 possibly from a replica, which has the same name and bytes. The value of STORED is the number of bytes received.
 
-Each request has a MAC with the key of its job, and so has the head of each answer. A MAC covers both nonces, the
-server's certificate, the number of the request and the place of the file in it, so
+Each request, and the header of each answer, has a MAC with the key of its job. A MAC covers both nonces, the server's
+certificate, the number of the request and the index of the file in it, so
 
-- a reader of one job reads nothing of another, and nobody without a key reads anything;
-- what was recorded is worth nothing on another connection, or later on the same one (replay);
-- an answer counts only for the file that it is about, and not in the other direction;
-- with TLS, nobody can sit between the two sides, although no authority vouches for the certificate.
+- a job's key gives access to that job only, and nothing can be read without a key;
+- a recorded message cannot be replayed, on another connection or on the same one;
+- an answer is valid only for its own file, and not in the opposite direction;
+- with TLS, a man-in-the-middle attack fails, although no authority verifies the certificate.
 
-The bytes of the files have no MAC. Their own checksums find damage, and TLS keeps out those who would read or change
-them on the way.
+File contents have no MAC. Their own checksums detect corruption, and TLS prevents eavesdropping and tampering.
 
-Members of the cluster also say things to each other here that need no answer (:mod:`mrcore.wire.member_messages`).
+Members of the cluster also send one-way messages over this protocol (:mod:`mrcore.wire.member_messages`).
 
-:class:`ReaderEnd` and :class:`ServerEnd` have no sockets. They raise a ProtocolError or an AuthenticationError if the
-bytes that they are given are no part of the conversation, and the connection is then of no more use.
+:class:`ReaderEnd` and :class:`ServerEnd` do no I/O. They raise ProtocolError or AuthenticationError for invalid input,
+after which the connection is unusable.
 """
 
 from __future__ import annotations
@@ -76,16 +75,18 @@ KEY_BYTES = 32
 MAC_BYTES = 32  # the size of a SHA-256 digest
 GREETING_BYTES = len(MAGIC) + NONCE_BYTES
 
-WHOLE = -1  # in the place of a partition: all of the file
+WHOLE = -1  # the partition number that selects the whole file
 NAMES_MAX = 1024  # files in one request
 NAMES_BYTES_MAX = 56 << 10
-"""The limit for the bytes of the names in a request, with three for each name. A request that waits behind another one
-then fits into the buffers of the sockets, so its reader can send it while the server sends, too."""
+"""The limit on the total size of a request's names, counting three extra bytes for each.
 
-REQUEST_BYTES_MAX = 60 << 10  # a payload with its MAC; all that an unauthenticated peer can make a server keep
-BODY_BYTES_MAX = REQUEST_BYTES_MAX - 256  # of what members say
+A pipelined request then fits into the socket buffers, so the reader can send it while the server is still sending.
+"""
+
+REQUEST_BYTES_MAX = 60 << 10  # a payload with its MAC; the most that a server buffers for an unauthenticated peer
+BODY_BYTES_MAX = REQUEST_BYTES_MAX - 256  # the body of a membership message
 PARTITIONS_MAX = 1 << 31
-PIECE_BYTES_MAX = 56 << 10  # of a part, in one request
+PIECE_BYTES_MAX = 56 << 10  # upload bytes per request
 
 RANGE_KEY_BYTES_MAX = 1 << 10  # the bounds of ranges come from samples, which have at most 256 bytes
 _Key = Annotated[bytes, msgspec.Meta(max_length=RANGE_KEY_BYTES_MAX)]
@@ -102,71 +103,75 @@ _PLACE = struct.Struct("<QI")
 class Fetch(msgspec.Struct, frozen=True, array_like=True, tag="fetch"):
     """Asks for files, or for one partition of each of some run files.
 
-    It can also be about an input file. Then ``job`` is the list that has the file, its only name is its number there,
-    and a partition stands for a byte, of which the reader wants to know how often it occurs from ``offset`` on.
+    It can also request an input file. Then ``job`` names the file list, and the only name is the file's index in it. A
+    ``partition`` other than WHOLE is then a byte value, whose occurrences from ``offset`` on are counted.
     """
 
     job: Name
     partition: Annotated[int, msgspec.Meta(ge=WHOLE, lt=PARTITIONS_MAX)]
     names: Annotated[tuple[Name, ...], msgspec.Meta(min_length=1, max_length=NAMES_MAX)]
-    offset: Bytes  # the first byte that is wanted of the first file
-    bytes_max: Annotated[int, msgspec.Meta(ge=1, le=INT64_MAX)]  # the answer ends when it has so many bytes of files
-    keys: tuple[_Key, _Key | None] | None = None  # only these of the partition: from the first, up to the second
+    offset: Bytes  # where to start in the first file
+    bytes_max: Annotated[int, msgspec.Meta(ge=1, le=INT64_MAX)]  # the limit on file bytes in the answer
+    keys: tuple[_Key, _Key | None] | None = None  # restricts the partition to this key range
 
 
 class Prove(Fetch, frozen=True, array_like=True, tag="prove"):
-    """Asks for the same, and for the proof of each slice: a count:u8 of digests, and these, before its bytes.
+    """A Fetch that also asks for a proof before each slice: a count:u8, followed by that many digests.
 
-    So a reader sees that it gets what workers have agreed on (:mod:`mrcore.storage.outputs.output_digests`).
+    The proof shows that the slice belongs to the output that workers agreed on
+    (:mod:`mrcore.storage.outputs.output_digests`).
     """
 
 
 class Tell(msgspec.Struct, frozen=True, array_like=True, tag="tell"):
-    """Tells the server's process something. If that is nothing, the server answers, to prove that it has the key."""
+    """A one-way message to the server's process.
+
+    Only an empty body is answered, to prove that the server has the key.
+    """
 
     job: Name  # stands for the cluster: see mrcore.wire.member_messages
     body: Annotated[bytes, msgspec.Meta(max_length=BODY_BYTES_MAX)]
-    stamp: Annotated[int, msgspec.Meta(ge=0, le=INT64_MAX)] = 0  # of the sender's hybrid clock; 0: it has said none
+    stamp: Annotated[int, msgspec.Meta(ge=0, le=INT64_MAX)] = 0  # the sender's hybrid timestamp, or 0 for none
 
 
 class Store(msgspec.Struct, frozen=True, array_like=True, tag="store"):
-    """Gives bytes of a part of a dataset, in their order. An empty piece ends the part, which then has ``size`` bytes.
+    """Uploads the next bytes of a dataset part. An empty piece completes the part, which then has ``size`` bytes.
 
-    ``job`` is the name of the dataset's list, and ``upload`` tells several who give the same part from each other.
-    Incomplete uploads are deleted. A worker takes uploads until the coordinator marks the dataset as written, and for
-    at most ten minutes after it last announced a writer; otherwise it closes the connection. If it holds other bytes
-    for the part, it keeps them and answers DAMAGED.
+    ``job`` is the name of the dataset's list, and ``upload`` distinguishes concurrent uploads of the same part.
+    Incomplete uploads are deleted. A worker accepts uploads until the coordinator marks the dataset as written, and for
+    at most ten minutes after it last announced a writer; otherwise it closes the connection. If it already holds
+    different bytes for the part, it keeps them and answers DAMAGED.
     """
 
     job: Name
     part: Annotated[int, msgspec.Meta(ge=0, le=PARTITIONS_MAX)]
     upload: Name
-    size: Bytes  # before this piece
-    check: Annotated[bytes, msgspec.Meta(max_length=8)]  # of the whole part, when it ends
+    size: Bytes  # bytes uploaded before this piece
+    check: Annotated[bytes, msgspec.Meta(max_length=8)]  # checksum of the whole part, in the last piece
     data: Annotated[bytes, msgspec.Meta(max_length=PIECE_BYTES_MAX)]
 
 
 class Kind(enum.IntEnum):
-    """What the server says about a file."""
+    """The type of a server's answer about a file."""
 
     FILE = 1  # its bytes follow
     MISSING = 2
-    DAMAGED = 3  # the server sees that it is no sound run file
-    BUSY = 4  # of the whole rest of the request: the reader may ask again later
+    DAMAGED = 3  # the server found that it is not a valid run file
+    BUSY = 4  # applies to the rest of the request; the reader may retry later
     COUNT = 5  # how often a byte occurs in a range of an input file
     HEARD = 6  # answers Tell
-    STORED = 7  # a piece of a part was taken; after the last one, the part is whole and durable
-    FULL = 8  # there is no room for the part
+    STORED = 7  # a piece was accepted; after the last one, the part is complete and durable
+    FULL = 8  # there is no disk space for the part
 
 
 class Answer(NamedTuple):
-    """The head of an answer about one file.
+    """The header of an answer about one file.
 
     Attributes:
-        request: its number, from 0.
-        place: of the file in it, from 0.
-        value: FILE: bytes of the file, or of the slice; BUSY: milliseconds to wait; COUNT: the number.
-        behind: how many bytes follow.
+        request: the index of the request on the connection.
+        place: the index of the file in the request.
+        value: for FILE, the size of the file or slice; for BUSY, the milliseconds to wait; for COUNT, the count.
+        behind: the number of bytes that follow the header.
     """
 
     request: int
@@ -177,7 +182,7 @@ class Answer(NamedTuple):
 
 
 class Request(NamedTuple):
-    """A request that a server has received, and its key has proved."""
+    """An authenticated request that a server has received."""
 
     number: int  # on its connection, from 0
     asked: Fetch | Store
@@ -185,10 +190,10 @@ class Request(NamedTuple):
 
     @property
     def fetch(self) -> Fetch:
-        """What is asked for.
+        """The request as a Fetch.
 
         Raises:
-            ProtocolError: it is none that wants something.
+            ProtocolError: the request is an upload.
         """
         if not isinstance(self.asked, Fetch):
             raise ProtocolError("unexpected upload on a read-only data connection")
@@ -196,7 +201,7 @@ class Request(NamedTuple):
 
 
 class Told(NamedTuple):
-    """What a server was told, which its key has proved."""
+    """An authenticated one-way message from a member of the cluster."""
 
     number: int  # on its connection, from 0
     body: bytes
@@ -205,14 +210,14 @@ class Told(NamedTuple):
 
 
 def bytes_behind(size: int, offset: int, left: int) -> int:
-    """Returns how many bytes follow the head of an answer.
+    """Returns how many bytes follow the header of an answer.
 
     The server sends no answers about further files of a request once ``left`` is used up.
 
     Args:
-        size: bytes of the file.
-        offset: the first byte that is wanted.
-        left: how many more bytes of files the answer may have.
+        size: the size of the file.
+        offset: the first requested byte.
+        left: the remaining part of the request's ``bytes_max``.
     """
     return max(0, min(size - offset, left))
 
@@ -221,26 +226,28 @@ CODEC: Codec[Fetch | Prove | Tell | Store] = Codec(Fetch | Prove | Tell | Store,
 
 
 class Seals:
-    """Makes the MACs of one connection."""
+    """Computes the MACs of one connection, bound to its nonces and certificate."""
 
     def __init__(self, reader_nonce: bytes, server_nonce: bytes, binding: bytes) -> None:
         assert len(binding) == len(UNBOUND)
         self._start = MAGIC + reader_nonce + server_nonce + binding
 
     def request(self, key: bytes, number: int, message: Fetch | Tell | Store) -> bytes:
-        """Returns a message as bytes to send."""
+        """Returns the frame of a request, with its MAC."""
         payload = CODEC.encode(message)
         return encode_frame(self.of_request(key, number, payload) + payload, REQUEST_BYTES_MAX)
 
     def answer(self, key: bytes, number: int, place: int, kind: Kind, value: int) -> bytes:
-        """Returns the head of an answer."""
+        """Returns the header of an answer, with its MAC."""
         head = _HEAD.pack(kind, value)
         return head + self.of_answer(key, number, place, head)
 
     def of_request(self, key: bytes, number: int, payload: bytes) -> bytes:
+        """Returns the MAC of a request."""
         return hmac.digest(key, self._start + _REQUEST + _NUMBER.pack(number) + payload, "sha256")
 
     def of_answer(self, key: bytes, number: int, place: int, head: bytes) -> bytes:
+        """Returns the MAC of an answer's header."""
         return hmac.digest(key, self._start + _REPLY + _PLACE.pack(number, place) + head, "sha256")
 
 
@@ -248,7 +255,7 @@ def nonce_of(greeting: bytes) -> bytes:
     """Returns the nonce in a greeting.
 
     Raises:
-        ProtocolError: it is none.
+        ProtocolError: the greeting does not start with this protocol's magic.
     """
     if greeting[: len(MAGIC)] != MAGIC:
         raise ProtocolError(
@@ -258,37 +265,37 @@ def nonce_of(greeting: bytes) -> bytes:
 
 
 class _Asked:
-    """A request whose answer is not over. ``place`` is that of the file that is due."""
+    """A request that is not fully answered. ``place`` is the index of the next expected file."""
 
-    def __init__(self, number: int, asked: Fetch | Store) -> None:
+    def __init__(self, number: int, request: Fetch | Store) -> None:
         self.number = number
         self.place = 0
-        self.kinds = [Kind.DAMAGED, Kind.BUSY]  # of answers that make sense
-        if isinstance(asked, Store):
+        self.kinds = [Kind.DAMAGED, Kind.BUSY]  # the valid answer kinds
+        if isinstance(request, Store):
             self.count = 1
             self.offset = 0
             self.left = 1
             self.kinds += [Kind.STORED, Kind.FULL]
             return
-        self.count = len(asked.names)
-        self.offset = asked.offset
-        self.left = asked.bytes_max
+        self.count = len(request.names)
+        self.offset = request.offset
+        self.left = request.bytes_max
         self.kinds += [Kind.FILE, Kind.MISSING]
-        if asked.partition != WHOLE and asked.names[0].isdecimal():  # no output has such a name
+        if request.partition != WHOLE and request.names[0].isdecimal():  # only input files have numeric names
             self.kinds.append(Kind.COUNT)
 
 
 class ReaderEnd:
-    """The side that asks. Give it the greeting of the server first, and then the heads of the answers.
+    """The client side of the data port protocol. Feed it the server's greeting, and then the answer headers.
 
     Args:
-        job: the files are of this job.
-        key: of the job, ``KEY_BYTES`` bytes.
-        nonce: ``NONCE_BYTES`` bytes from the system's source of secrets, drawn for this connection alone.
-        binding: SHA-256 of the server's certificate as this side sees it; ``UNBOUND``: the connection has no TLS.
+        job: the job whose files are requested.
+        key: the job's key, ``KEY_BYTES`` bytes.
+        nonce: ``NONCE_BYTES`` cryptographically random bytes, unique to this connection.
+        binding: SHA-256 of the server's certificate as this side sees it, or ``UNBOUND`` without TLS.
 
     Attributes:
-        greeting: what this side sends first.
+        greeting: the first bytes to send.
     """
 
     def __init__(self, job: str, key: bytes, nonce: bytes, binding: bytes = UNBOUND) -> None:
@@ -304,11 +311,11 @@ class ReaderEnd:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an answer is due."""
+        """Whether any request is still unanswered."""
         return bool(self._asked)
 
     def greet(self, greeting: bytes) -> None:
-        """Takes the first ``GREETING_BYTES`` bytes of the server."""
+        """Processes the server's greeting, its first ``GREETING_BYTES`` bytes."""
         self._seals = Seals(self._nonce, nonce_of(greeting), self._binding)
 
     def ask(
@@ -321,55 +328,57 @@ class ReaderEnd:
         proofs: bool = False,
         keys: tuple[bytes, bytes | None] | None = None,
     ) -> bytes:
-        """Returns a request as bytes to send."""
+        """Returns an encoded Fetch request, or with ``proofs`` a Prove request."""
         kind = Prove if proofs else Fetch
         return self._send(kind(self._job, partition, tuple(names), offset, bytes_max, keys))
 
     def give(self, part: int, upload: str, size: int, data: bytes, check: bytes = b"") -> bytes:
-        """Returns a request that gives a piece of a part, as bytes to send; see :class:`Store`."""
+        """Returns an encoded request that uploads a piece of a dataset part; see :class:`Store`."""
         return self._send(Store(self._job, part, upload, size, check, data))
 
-    def _send(self, asked: Fetch | Store) -> bytes:
+    def _send(self, message: Fetch | Store) -> bytes:
+        """Encodes a request and records that its answer is pending."""
         assert self._seals is not None
-        request = self._seals.request(self._key, self._count, asked)
-        self._asked.append(_Asked(self._count, asked))
+        request = self._seals.request(self._key, self._count, message)
+        self._asked.append(_Asked(self._count, message))
         self._count += 1
         return request
 
     def answer(self, data: bytes) -> Answer:
-        """Returns what ``ANSWER_BYTES`` bytes say about the file that is due. Its bytes follow, then the next head."""
+        """Verifies and decodes the next answer header, of ``ANSWER_BYTES`` bytes. The file's bytes follow it."""
         assert self._seals is not None
-        asked = self._asked[0]
+        pending = self._asked[0]
         head = data[: _HEAD.size]
-        seal = self._seals.of_answer(self._key, asked.number, asked.place, head)
-        if not hmac.compare_digest(seal, data[_HEAD.size :]):
+        expected_mac = self._seals.of_answer(self._key, pending.number, pending.place, head)
+        if not hmac.compare_digest(expected_mac, data[_HEAD.size :]):
             raise AuthenticationError("a data port response is not authenticated with the job's key")
-        number, value = _HEAD.unpack(head)
-        if number not in asked.kinds or value > INT64_MAX:
-            raise ProtocolError(f"unknown data port response kind {number}")
-        behind = bytes_behind(value, asked.offset, asked.left) if number == Kind.FILE else 0
-        answer = Answer(asked.number, asked.place, Kind(number), value, behind)
-        self._pass(asked, answer)
+        kind, value = _HEAD.unpack(head)
+        if kind not in pending.kinds or value > INT64_MAX:
+            raise ProtocolError(f"unknown data port response kind {kind}")
+        body_size = bytes_behind(value, pending.offset, pending.left) if kind == Kind.FILE else 0
+        answer = Answer(pending.number, pending.place, Kind(kind), value, body_size)
+        self._pass(pending, answer)
         return answer
 
-    def _pass(self, asked: _Asked, answer: Answer) -> None:
-        asked.place = asked.place + 1
-        asked.offset = 0
-        asked.left = asked.left - answer.behind
-        if asked.place == asked.count or not asked.left or answer.kind is Kind.BUSY:
+    def _pass(self, pending: _Asked, answer: Answer) -> None:
+        """Moves on to the request's next file, and drops the request once no more answers will come for it."""
+        pending.place = pending.place + 1
+        pending.offset = 0
+        pending.left = pending.left - answer.behind
+        if pending.place == pending.count or not pending.left or answer.kind is Kind.BUSY:
             self._asked.popleft()
 
 
 class ServerEnd:
-    """The side that answers.
+    """The server side of the data port protocol.
 
     Args:
         nonce: as for :class:`ReaderEnd`.
-        key_of: returns the key of a job, or None if the server has no files of it.
-        binding: of the server's own certificate.
+        key_of: returns the key of a job, or None if the server has none of its files.
+        binding: SHA-256 of the server's own certificate.
 
     Attributes:
-        greeting: what this side sends first.
+        greeting: the first bytes to send.
     """
 
     def __init__(self, nonce: bytes, key_of: Callable[[str], bytes | None], binding: bytes = UNBOUND) -> None:
@@ -384,10 +393,11 @@ class ServerEnd:
         self._count = 0
 
     def feed(self, data: bytes) -> Iterator[Request | Told]:
-        """Adds received bytes and yields what they complete."""
+        """Consumes received bytes, and yields each complete request after authenticating it."""
         if self._seals is None:
             self._start += data
             if not MAGIC.startswith(self._start[: len(MAGIC)]):
+                # Raises ProtocolError, without waiting for the rest of the greeting.
                 nonce_of(self._start)
             if len(self._start) < GREETING_BYTES:
                 return
@@ -397,15 +407,16 @@ class ServerEnd:
         for frame in self._frames.feed(data):
             yield self._check(self._seals, frame)
 
-    def _check(self, seals: Seals, frame: bytes) -> Request | Told:
+    def _check(self, macs: Seals, frame: bytes) -> Request | Told:
+        """Decodes a frame and verifies its MAC with the key of the job that it names."""
         mac = frame[:MAC_BYTES]
         payload = frame[MAC_BYTES:]
         message = CODEC.decode(payload)
         assert not isinstance(message, UnknownMessage)
         key = self._key_of(message.job)
-        # Without a key the work is the same, so nobody learns from its time which jobs there are.
-        seal = seals.of_request(key or bytes(KEY_BYTES), self._count, payload)
-        if not hmac.compare_digest(seal, mac) or key is None:
+        # Compute a MAC even without a key, so that timing does not reveal which jobs exist.
+        expected_mac = macs.of_request(key or bytes(KEY_BYTES), self._count, payload)
+        if not hmac.compare_digest(expected_mac, mac) or key is None:
             raise AuthenticationError("a request is not authenticated with the job's key")
         self._count += 1
         if isinstance(message, Tell):
@@ -413,6 +424,6 @@ class ServerEnd:
         return Request(self._count - 1, message, key)
 
     def answer(self, request: Request | Told, place: int, kind: Kind, value: int = 0) -> bytes:
-        """Returns the head of the answer about the file at a place of a request."""
+        """Returns the answer header for the file at index ``place`` of a request."""
         assert self._seals is not None
         return self._seals.answer(request.key, request.number, place, kind, value)

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 FRAME_MAX = 256 << 20
-"""The limit for the bytes of a payload. It is enough for a spec that names 20,000 files with paths of 4 KiB."""
+"""The size limit of a payload. It is enough for a spec that names 20,000 files with paths of 4 KiB."""
 
 _LENGTH = struct.Struct("<I")
 
@@ -29,7 +29,7 @@ def encode_frame(payload: bytes, size_max: int = FRAME_MAX) -> bytes:
         ProtocolError: the payload is larger than ``size_max`` bytes.
     """
     if len(payload) > size_max:
-        raise ProtocolError(f"message of {len(payload)} bytes: the limit is {size_max}")
+        raise ProtocolError(f"a message of {len(payload)} bytes is too large: the limit is {size_max}")
     return _LENGTH.pack(len(payload)) + payload
 
 
@@ -37,7 +37,7 @@ class FrameDecoder:
     """Collects received bytes and returns the payloads that are complete.
 
     Args:
-        size_max: the limit for the bytes of a payload.
+        size_max: the size limit of a payload in bytes.
     """
 
     def __init__(self, size_max: int = FRAME_MAX) -> None:
@@ -47,17 +47,17 @@ class FrameDecoder:
     def feed(self, data: bytes) -> Iterator[bytes]:
         """Adds received bytes and yields the payloads that they complete.
 
-        This is a generator, so it adds nothing before the first payload is asked for.
+        This is a generator, so it has no effect until it is iterated.
 
         Raises:
-            ProtocolError: a length is above the limit. The stream is of no more use, and every later call raises this
+            ProtocolError: a length is above the limit. The stream is then unusable, and every later call raises this
                 again.
         """
         self._buffer += data
         while len(self._buffer) >= _LENGTH.size:
             (length,) = _LENGTH.unpack_from(self._buffer)
             if length > self._size_max:
-                raise ProtocolError(f"message of {length} bytes: the limit is {self._size_max}")
+                raise ProtocolError(f"a message of {length} bytes is too large: the limit is {self._size_max}")
             end = _LENGTH.size + length
             if len(self._buffer) < end:
                 return
@@ -66,7 +66,7 @@ class FrameDecoder:
             yield payload
 
     def take_rest(self) -> bytes:
-        """Returns the received bytes that are left, for a reader with other rules, and forgets them."""
+        """Removes and returns the buffered bytes, to hand them to another decoder."""
         rest = bytes(self._buffer)
         self._buffer.clear()
         return rest

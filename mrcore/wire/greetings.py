@@ -1,4 +1,4 @@
-"""Encodes and decodes what two sides say before either trusts the other: hello, proof and refusal.
+"""Encodes and decodes the handshake messages: hello, proof and refusal.
 
 :mod:`mrcore.wire.handshake` decides who sends what and when; ``docs/reference/formats/wire.md`` has a worked example.
 All layouts are fixed and have at most ``HANDSHAKE_FRAME_MAX`` bytes, so that it costs next to nothing to read an
@@ -37,7 +37,7 @@ MAGIC = b"mrcwire\x02"
 """The first bytes of each direction. The last of them is the version of the handshake's own layout."""
 
 TOKEN_BYTES_MIN = 16
-"""Whoever hears a handshake can test tokens against its proofs at home, but 128 random bits are too many to try."""
+"""An eavesdropper can test guessed tokens against a handshake offline, but 128 random bits are too many to try."""
 
 NONCE_BYTES = 32
 PROOF_BYTES = 32  # the size of a SHA-256 digest
@@ -47,7 +47,7 @@ IDENTITY_BYTES_MAX = 64
 
 _HELLO = struct.Struct("<BBBBBB32s")
 HANDSHAKE_FRAME_MAX = _HELLO.size + IDENTITY_BYTES_MAX
-"""The limit for the bytes of a payload before authentication: the size of the longest hello."""
+"""The size limit of a payload before authentication: the size of the longest hello."""
 
 _REFUSAL = struct.Struct("<BBBBBB")
 _KIND_HELLO = 1
@@ -56,7 +56,7 @@ _KIND_REFUSAL = 3
 
 
 class Role(enum.Enum):
-    """What one side of a connection is. The coordinator listens, and the others dial."""
+    """The role of one side of a connection. The coordinator listens, and the others connect."""
 
     WORKER = 1
     COORDINATOR = 2
@@ -78,7 +78,7 @@ _ROLES = {role.value: role for role in Role}
 
 
 class Version(NamedTuple):
-    """A version of the protocol; they are ordered. A major one gets no new minor ones once the next major exists."""
+    """A protocol version. Versions are ordered, and a major version gets no new minor once the next major exists."""
 
     major: int
     minor: int
@@ -88,7 +88,7 @@ class Version(NamedTuple):
 
 
 class Versions(NamedTuple):
-    """The versions that one side speaks: all from ``oldest`` to ``newest``."""
+    """The range of versions that one side supports, from ``oldest`` to ``newest``."""
 
     oldest: Version
     newest: Version
@@ -97,18 +97,20 @@ class Versions(NamedTuple):
         return str(self.newest) if self.oldest == self.newest else f"{self.oldest} to {self.newest}"
 
     def agree(self, other: Versions) -> Version | None:
-        """Returns the newest version that both sides speak, or None."""
+        """Returns the newest version that both sides support, or None."""
         newest = min(self.newest, other.newest)
         return newest if newest >= max(self.oldest, other.oldest) else None
 
 
 SPOKEN = Versions(Version(2, 0), Version(2, 3))
-"""The versions that this release speaks. Up to version 1.1, messages had no stamps. Since 2.1 there are several
-coordinators, since 2.2 there are spans and metrics, and since 2.3 local faults."""
+"""The versions that this release supports.
+
+Up to 1.1, messages had no timestamps. 2.1 added replicated coordinators, 2.2 spans and metrics, and 2.3 local faults.
+"""
 
 
 class Hello(NamedTuple):
-    """Who one side claims to be, the versions that it speaks, and its challenge."""
+    """One side's claimed role and identity, its supported versions, and its challenge."""
 
     role: Role
     identity: str  # printable ASCII without blanks, 1 to IDENTITY_BYTES_MAX bytes
@@ -123,12 +125,10 @@ class Proof(NamedTuple):
 
 
 class Refusal(NamedTuple):
-    """Tells the other side why this one closes. It deserves no more trust than any other word of an unauthenticated
-    peer.
-    """
+    """Tells the peer why the connection is being closed. It is unauthenticated, so it must not be trusted."""
 
     reason: int  # a Reason, or a number that only a newer release knows
-    versions: Versions  # the versions that the refusing side speaks
+    versions: Versions  # the versions that the refusing side supports
 
 
 class Reason(enum.IntEnum):
@@ -147,8 +147,10 @@ def encode_hello(hello: Hello) -> bytes:
     """
     identity = hello.identity.encode("utf-8", "surrogatepass")
     if not _is_identity(identity):
-        said = shown(hello.identity[:80])
-        raise UsageError(f"identity {said}: use 1 to {IDENTITY_BYTES_MAX} printable ASCII characters, no spaces")
+        identity_text = shown(hello.identity[:80])
+        raise UsageError(
+            f"invalid identity {identity_text}: use 1 to {IDENTITY_BYTES_MAX} printable ASCII characters, no spaces"
+        )
     assert len(hello.nonce) == NONCE_BYTES
     head = _HELLO.pack(_KIND_HELLO, hello.role.value, *hello.versions.oldest, *hello.versions.newest, hello.nonce)
     return head + identity
@@ -186,9 +188,9 @@ def _decode_hello(payload: bytes) -> Hello:
     _, role, *numbers, nonce = _HELLO.unpack_from(payload)
     identity = payload[_HELLO.size :]
     if role not in _ROLES:
-        raise ProtocolError(f"a hello with unknown role {role}")
+        raise ProtocolError(f"the peer's hello has the unknown role {role}")
     if not _is_identity(identity):
-        raise ProtocolError("a hello with an identity that is too long or not printable")
+        raise ProtocolError("the peer's hello has an identity that is too long or not printable")
     return Hello(_ROLES[role], identity.decode("ascii"), _decode_versions(*numbers), nonce)
 
 
@@ -204,9 +206,9 @@ def _is_identity(identity: bytes) -> bool:
 
 
 def key_of(token: bytes) -> bytes:
-    """Returns the key of the proofs, which is a hash of the token.
+    """Derives the HMAC key for proofs by hashing the token.
 
-    The token itself would not do, because HMAC takes a key and the same key with zeros after it for one.
+    The token itself is unsuitable, because HMAC treats keys that differ only in trailing zeros as equal.
     """
     return hmac.digest(MAGIC, token, "sha256")
 
@@ -214,17 +216,16 @@ def key_of(token: bytes) -> bytes:
 def prove(key: bytes, prover: Role, dialler_hello: bytes, listener_hello: bytes, binding: bytes = UNBOUND) -> Proof:
     """Returns the proof that ``prover`` sends.
 
-    It covers both hellos completely, and so both nonces, roles, identities and ranges of versions. Whoever changes a
-    byte of them on the way, for example to make both sides speak an older version, makes the proof invalid. The
-    prover's role comes first, so that no proof is valid in the other direction. The sizes come before the hellos, so
-    that no two pairs of hellos give the same bytes. The binding makes the proof invalid on any other TLS connection, so
-    that nobody can sit between the two and pass the handshake on.
+    It covers both hellos completely, and so both nonces, roles, identities and version ranges. Tampering with any byte,
+    for example to force an older version, invalidates the proof. The prover's role comes first, so that no proof is
+    valid in the other direction. The sizes precede the hellos, so that no two pairs of hellos give the same bytes. The
+    binding ties the proof to the TLS certificate, so that a man in the middle cannot relay the handshake.
 
     Args:
         key: the key of HMAC-SHA256 (RFC 2104), from :func:`key_of`.
         prover: the side that sends the proof.
         dialler_hello: payload of the hello of the side that connects, as it was sent.
-        listener_hello: payload of the coordinator's.
+        listener_hello: payload of the coordinator's hello.
         binding: SHA-256 of the listener's certificate (DER), as the prover sees it.
     """
     assert len(binding) == len(UNBOUND)

@@ -12,22 +12,21 @@ It is SKID3 (Menezes, van Oorschot, Vanstone, Handbook of Applied Cryptography, 
 keyed one-way functions) with hellos in front that carry the versions as well as the nonces. Each side proves that it
 holds the token by a MAC over the other's fresh nonce, so
 
-- the token is never sent, and a recorded proof is worth nothing on the next connection (replay);
-- a side's own messages prove nothing when they are sent back to it: the prover's role is in the MAC, a dialler refuses
-  the hello of a dialler, and each side one with its own nonce (reflection; Bird et al., Systematic Design of Two-Party
-  Authentication Protocols, CRYPTO '91);
-- nobody between the two sides can make them speak an older version, because both ranges of versions are in the MAC;
-- nobody between the two sides can end their TLS and pass the handshake on, because that needs a certificate of its own,
-  and the MAC has the hash of the certificate that each side sees (``tls-server-end-point`` of RFC 5929).
+- the token is never sent, and a recorded proof is useless on another connection (replay);
+- a side's own messages prove nothing when they are sent back to it: the prover's role is in the MAC, a dialler rejects
+  another dialler's hello, and each side rejects a hello with its own nonce (reflection; Bird et al., Systematic Design
+  of Two-Party Authentication Protocols, CRYPTO '91);
+- a man in the middle cannot force an older version, because both version ranges are in the MAC;
+- a man in the middle cannot terminate TLS and relay the handshake, because that needs a different certificate, and the
+  MAC covers the hash of the certificate that each side sees (``tls-server-end-point`` of RFC 5929).
 
-The side that connects proves first, so that a port scanner never gets a proof against which it could test tokens. The
-listener answers with a proof by the token that held. It may have several, of which it takes those for the dialler's
-role. What follows the handshake is protected by TLS alone: without it, whoever can change packets between the machines
-can take over the connection.
+The connecting side proves first, so that a port scanner never gets a proof against which it could test tokens. The
+listener tries each of its tokens for the dialler's role, and answers with a proof from the token that matched. After
+the handshake, only TLS protects the traffic: without it, an attacker who can modify packets can hijack the connection.
 
-An unauthenticated peer costs little: the handshake looks at no more than 220 bytes from it, in at most ``STEPS_MAX``
-pieces and until a deadline, and never keeps a whole frame of them. The caller has to limit how many unauthenticated
-peers there are at once.
+An unauthenticated peer costs little: the handshake examines at most 220 bytes from it, in at most ``STEPS_MAX``
+fragments and until a deadline, and never keeps a whole frame buffered. The caller must limit the number of concurrent
+unauthenticated peers.
 
 The state machine is total: any bytes in any state lead to a :class:`Step`, never to an exception. The caller
 
@@ -75,10 +74,10 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
 STEPS_MAX = 256
-"""How many pieces the other side may send. Its part has fewer bytes than this, so only empty pieces can be too many."""
+"""The limit on fragments from the peer. Its handshake has fewer bytes, so only empty fragments can exceed it."""
 
 TIMEOUT_NS = 10_000_000_000
-"""A sensible time until the deadline: a thousand round trips in a local network, or thirty around the earth."""
+"""The default handshake timeout: a thousand round trips in a local network, or thirty around the earth."""
 
 _DUE: dict[State, type[Hello] | type[Proof]] = {
     State.GREETED: Hello,
@@ -98,8 +97,8 @@ class Peer(NamedTuple):
 
     role: Role
     identity: str
-    version: Version  # the newest that both sides speak
-    is_newer: bool  # whether it speaks a newer version, and may send messages that we have to skip
+    version: Version  # the newest that both sides support
+    is_newer: bool  # whether it supports a newer version, and may send messages that we must skip
 
 
 def interrupted(text: str) -> AuthenticationError:
@@ -110,7 +109,7 @@ def interrupted(text: str) -> AuthenticationError:
 
 
 def is_rejection(error: object) -> TypeGuard[AuthenticationError]:
-    """Whether authentication failed in a way that a retry would repeat, such as with a wrong token or pin."""
+    """Returns whether authentication failed in a way that a retry would repeat, as with a wrong token or pin."""
     return isinstance(error, AuthenticationError) and not error._is_transient
 
 
@@ -129,13 +128,13 @@ class Handshake:
 
     Args:
         role: the role of this side.
-        identity: who we say we are; a worker's id or a cluster's name.
-        token: the shared secret, at least ``TOKEN_BYTES_MIN`` bytes that nobody can guess. A coordinator may give those
-            that it takes from diallers of each role; if it gives only one, that is for workers.
-        nonce: ``NONCE_BYTES`` bytes from the system's source of secrets, drawn for this connection alone.
-        deadline_ns: when the handshake must be over, on the clock of ``now_ns``.
-        versions: the versions that we speak.
-        binding: SHA-256 of the listener's certificate as this side sees it; ``UNBOUND``: the connection has no TLS.
+        identity: our claimed identity: a worker's ID or a cluster's name.
+        token: the shared secret, at least ``TOKEN_BYTES_MIN`` unguessable bytes. A coordinator may pass the accepted
+            tokens for each role; a single token admits only workers.
+        nonce: ``NONCE_BYTES`` cryptographically random bytes, unique to this connection.
+        deadline_ns: when the handshake must be complete, on the clock of ``now_ns``.
+        versions: the versions that we support.
+        binding: SHA-256 of the listener's certificate as this side sees it, or ``UNBOUND`` without TLS.
 
     Raises:
         UsageError: the token is too short, or a hello cannot carry the identity.
@@ -157,8 +156,8 @@ class Handshake:
         self._own_hello = encode_hello(self._own)
         if isinstance(token, bytes):
             token = {Role.COORDINATOR if role.dials else Role.WORKER: (token,)}
-        self._keys = {other: [_checked_key(one) for one in some] for other, some in token.items()}  # by the peer's role
-        self._key = self._keys[Role.COORDINATOR][0] if role.dials else b""  # of our own proof
+        self._keys = {peer_role: [_checked_key(secret) for secret in secrets] for peer_role, secrets in token.items()}
+        self._key = self._keys[Role.COORDINATOR][0] if role.dials else b""  # the key for our own proof
         self._binding = binding
         self._deadline_ns = deadline_ns
         self._steps = 0
@@ -175,7 +174,7 @@ class Handshake:
         return self._handle(Event.EXPIRED if now_ns >= self._deadline_ns else Event.STARTED)
 
     def handle_bytes(self, data: bytes, now_ns: int) -> Step:
-        """Handles bytes from the peer. Those that arrive at the deadline or later do not count."""
+        """Handles bytes from the peer. At or after the deadline, the handshake fails instead."""
         if self.state in FINAL:
             return Step(self.state, rest=data if self.state is State.AUTHENTICATED else b"", error=self._error)
         if now_ns >= self._deadline_ns:
@@ -186,8 +185,8 @@ class Handshake:
         step = Step(self.state)
         try:
             for payload in self._frames.feed(self._behind_magic(data)):
-                after = self._handle(self._event_of(payload))
-                step = after._replace(send=step.send + after.send)
+                next_step = self._handle(self._event_of(payload))
+                step = next_step._replace(send=step.send + next_step.send)
                 if self.state in FINAL:
                     break
         except ProtocolError as error:
@@ -202,21 +201,24 @@ class Handshake:
         return self._handle(Event.ENDED)
 
     def handle_time(self, now_ns: int) -> Step:
-        """Ends the handshake if the deadline is over; does nothing before."""
+        """Fails the handshake if the deadline has passed; otherwise does nothing."""
         return self._handle(Event.EXPIRED) if now_ns >= self._deadline_ns else Step(self.state, error=self._error)
 
-    def _handle(self, event: Event, garbled: ProtocolError | None = None) -> Step:
+    def _handle(self, event: Event, parse_error: ProtocolError | None = None) -> Step:
+        """Applies an event to the transition table, and returns the resulting step."""
         self.state, action = TRANSITIONS[self.state, event]
         if action in (Action.SEND_REFUSAL, Action.CLOSE):
-            self._error = garbled or error_of(event, self._own, self._peer, self._refusal)
-        welcomed = action in (Action.WELCOME, Action.PROVE_AND_WELCOME)
-        return Step(self.state, self._send(action, event), self._welcome() if welcomed else None, error=self._error)
+            self._error = parse_error or error_of(event, self._own, self._peer, self._refusal)
+        is_authenticated = action in (Action.WELCOME, Action.PROVE_AND_WELCOME)
+        return Step(
+            self.state, self._send(action, event), self._welcome() if is_authenticated else None, error=self._error
+        )
 
     def _event_of(self, payload: bytes) -> Event:
-        """Returns what a payload means in this state.
+        """Decodes a payload and returns the event that it represents in the current state.
 
         Raises:
-            ProtocolError: the payload has no meaning in any state.
+            ProtocolError: the payload is not a handshake message.
         """
         greeting = decode_greeting(payload)
         if isinstance(greeting, Refusal):
@@ -234,7 +236,7 @@ class Handshake:
         return Event.VERSIONS_DIFFERED if agreed is None else Event.HELLO_SUITED
 
     def _holds(self, proof: Proof) -> bool:
-        """Whether a proof was made with one of the tokens for the peer's role. Our own proof is then made with it."""
+        """Returns whether a proof matches a token for the peer's role. If so, our own proof will use that token."""
         assert self._peer is not None
         for key in self._keys.get(self._peer.role, ()):
             if hmac.compare_digest(proof.mac, prove(key, self._peer.role, *self._hellos(), self._binding).mac):
@@ -243,6 +245,7 @@ class Handshake:
         return False
 
     def _send(self, action: Action, event: Event) -> bytes:
+        """Returns the bytes to send for an action. The first message is preceded by the magic."""
         if action is Action.SEND_HELLO:
             payload = self._own_hello
         elif action in (Action.SEND_PROOF, Action.PROVE_AND_WELCOME):
@@ -261,22 +264,22 @@ class Handshake:
         Raises:
             ProtocolError: a byte differs from our magic.
         """
-        due = MAGIC[self._magic_count :]
-        found = data[: len(due)]
-        if due.startswith(found):
-            self._magic_count += len(found)
-            return data[len(found) :]
-        if len(found) == len(due) and due[:-1] == found[:-1]:
+        expected = MAGIC[self._magic_count :]
+        received = data[: len(expected)]
+        if expected.startswith(received):
+            self._magic_count += len(received)
+            return data[len(received) :]
+        if len(received) == len(expected) and expected[:-1] == received[:-1]:
             raise ProtocolError(
-                f"the peer uses handshake format {found[-1]}, not {MAGIC[-1]}: install the same mrcore on both sides"
+                f"the peer uses handshake format {received[-1]}, not {MAGIC[-1]}: install the same mrcore on both sides"
             )
-        raise ProtocolError(f"the peer does not speak mrcore's protocol ({found!r}): check address and port")
+        raise ProtocolError(f"the peer does not speak mrcore's protocol ({received!r}): check address and port")
 
     def _hellos(self) -> tuple[bytes, bytes]:
         """Returns the payloads of both hellos, the dialler's first."""
-        own = self._own_hello
-        peer = self._peer_hello
-        return (own, peer) if self._own.role.dials else (peer, own)
+        own_hello = self._own_hello
+        peer_hello = self._peer_hello
+        return (own_hello, peer_hello) if self._own.role.dials else (peer_hello, own_hello)
 
     def _welcome(self) -> Peer:
         assert self._peer is not None
@@ -289,25 +292,27 @@ class Handshake:
 
 def _checked_key(token: bytes) -> bytes:
     if len(token) < TOKEN_BYTES_MIN:
-        raise UsageError(f"a token of {len(token)} bytes: make one of at least {TOKEN_BYTES_MIN} random bytes")
+        raise UsageError(
+            f"a token of {len(token)} bytes is too short: use one of at least {TOKEN_BYTES_MIN} random bytes"
+        )
     return key_of(token)
 
 
 def error_of(
-    event: Event, own: Hello, peer: Hello | None, refusal: Refusal | None
+    event: Event, own_hello: Hello, peer: Hello | None, refusal: Refusal | None
 ) -> AuthenticationError | ProtocolError:
     """Returns the error for an event that ends a handshake: what happened, and what to do.
 
     Identities in its text are only claims, because the peer has proved nothing.
     """
-    title = peer.role.title if peer else "coordinator" if own.role.dials else "peer"
+    title = peer.role.title if peer else "coordinator" if own_hello.role.dials else "peer"
     name = f"the {title} {peer.identity}" if peer and peer.identity != title else f"the {title}"
     match event:
         case Event.VERSIONS_DIFFERED if peer:
-            return _versions_error(name, title, peer.versions, own)
+            return _versions_error(name, title, peer.versions, own_hello)
         case Event.REFUSAL_RECEIVED if refusal:
-            return _refusal_error(name, title, refusal, own)
-        case Event.HELLO_REFLECTED if peer and peer.role.dials is own.role.dials:
+            return _refusal_error(name, title, refusal, own_hello)
+        case Event.HELLO_REFLECTED if peer and peer.role.dials is own_hello.role.dials:
             return AuthenticationError(f"the peer is a {title}: connect workers and drivers to a coordinator")
         case Event.HELLO_REFLECTED:
             return AuthenticationError(f"{name} sent our own nonce back: possible reflection attack")
@@ -323,17 +328,17 @@ def error_of(
             return ProtocolError(f"{name} sent a handshake message out of order")
 
 
-def _versions_error(name: str, title: str, theirs: Versions, own: Hello) -> ProtocolError:
-    older = title if theirs.newest < own.versions.newest else own.role.title
+def _versions_error(name: str, title: str, theirs: Versions, hello: Hello) -> ProtocolError:
+    older = title if theirs.newest < hello.versions.newest else hello.role.title
     return ProtocolError(
-        f"{name} speaks version {theirs} of the protocol, this {own.role.title} {own.versions}: "
+        f"{name} speaks version {theirs} of the protocol, this {hello.role.title} {hello.versions}: "
         f"install the newer release of mrcore where the {older} runs"
     )
 
 
-def _refusal_error(name: str, title: str, refusal: Refusal, own: Hello) -> AuthenticationError | ProtocolError:
+def _refusal_error(name: str, title: str, refusal: Refusal, own_hello: Hello) -> AuthenticationError | ProtocolError:
     if refusal.reason == Reason.VERSIONS:
-        return _versions_error(name, title, refusal.versions, own)
+        return _versions_error(name, title, refusal.versions, own_hello)
     if refusal.reason == Reason.PROOF:
         return AuthenticationError(f"{name} refused our token: start both sides with the same one")
     if refusal.reason == Reason.ROLE:

@@ -10,7 +10,7 @@ import enum
 
 
 class State(enum.Enum):
-    """How far one side of a handshake is."""
+    """The state of one side of a handshake."""
 
     CONNECTED = "connected"  # dialler: nothing was sent yet
     ACCEPTED = "accepted"  # listener: nothing was sent yet
@@ -31,11 +31,11 @@ class Event(enum.Enum):
     PROOF_HELD = "proof held"
     PROOF_FAILED = "proof failed"
     REFUSAL_RECEIVED = "refusal received"
-    MISPLACED = "misplaced"  # a hello, proof or refusal that is not due
-    GARBLED = "garbled"  # bytes that are no part of a handshake
+    MISPLACED = "misplaced"  # a hello, proof or refusal out of order
+    GARBLED = "garbled"  # bytes that are not a handshake message
     ENDED = "ended"  # the stream has ended
-    EXPIRED = "expired"  # the deadline is over
-    EXHAUSTED = "exhausted"  # there were too many pieces
+    EXPIRED = "expired"  # the deadline has passed
+    EXHAUSTED = "exhausted"  # there were too many fragments
 
 
 class Action(enum.Enum):
@@ -72,6 +72,8 @@ TRANSITIONS: dict[tuple[State, Event], tuple[State, Action]] = {
     for state in State
     for event in Event
 } | _SEQUENCE
-"""The next state and the action for every state and event. Events that are not in the sequence end the handshake
-without a refusal. So the dialler refuses no proof, because a listener that has sent one takes what comes next for a
-message."""
+"""The next state and the action for every state and event.
+
+Events outside ``_SEQUENCE`` end the handshake without a refusal. In particular, the dialler sends none for a bad proof,
+because a listener that has sent its proof would read the refusal as an ordinary message.
+"""

@@ -1,7 +1,7 @@
 """Messages by which a driver finds input files that are on the disk of a worker.
 
-The driver asks the coordinator, who asks a worker on that machine. The worker looks at the files, makes a list of them,
-and answers the same way. After that, everybody who reads the files asks the worker's data port.
+The driver asks the coordinator, which asks a worker on that machine. The worker lists the files, and the answer returns
+by the same route. Readers then fetch the files from the worker's data port.
 """
 
 from typing import Annotated
@@ -14,12 +14,12 @@ LIST_BYTES_MAX = 3 << 20
 
 
 class FindInputs(msgspec.Struct, frozen=True, array_like=True, tag="find_inputs"):
-    """Asks which files a path stands for on a host: a file, a folder or a pattern."""
+    """Asks which files a path matches on a host. The path is a file, a directory or a pattern."""
 
-    number: Count  # of the question, for the answer
+    number: Count  # the request ID, repeated in the answer
     host: HostName
     path: Annotated[bytes, msgspec.Meta(max_length=PATH_BYTES_MAX)]
-    is_raw: bool  # also compressed files are read as they are
+    is_raw: bool  # read compressed files without decompressing them
 
 
 class InputsFound(msgspec.Struct, frozen=True, array_like=True, tag="inputs_found"):

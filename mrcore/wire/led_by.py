@@ -1,4 +1,4 @@
-"""How a worker or a driver hears that another coordinator leads its cluster."""
+"""The message that redirects a worker or a driver to the leading coordinator."""
 
 import msgspec
 
@@ -8,6 +8,6 @@ NOBODY_LEADS = "no coordinator is the leader: a majority must be up and able to 
 
 
 class LedBy(msgspec.Struct, frozen=True, array_like=True, tag="led_by"):
-    """Dial this coordinator instead. It is the first message on a connection, and the last."""
+    """Redirects the client to the leader. It is the only message on its connection."""
 
-    address: Text  # HOST:PORT; empty: nobody leads, as far as this one knows
+    address: Text  # HOST:PORT, or empty if the sender knows of no leader

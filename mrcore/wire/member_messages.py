@@ -1,11 +1,11 @@
-"""How members of a cluster speak to each other, on the data port: who dials only speaks, and who listens only hears.
+"""One-way messages between the members of a cluster, sent to the data port of the receiver.
 
-A member proves with a key that it belongs there. The coordinator makes the key, and tells it to the workers that have
-registered (:mod:`mrcore.wire.member_keys`). What a member says gets no answer; if it wants one, the
-other member dials, too. So a connection needs no state but its numbers, and nobody waits for anybody. The keys and the
-MACs are those of :mod:`mrcore.wire.fetch_messages`, where the cluster takes the place of a job::
+A member proves its membership with a key, which the coordinator derives and sends to registered workers
+(:mod:`mrcore.wire.member_keys`). Messages get no answer; to reply, the other member opens its own connection. So a
+connection needs no state except sequence numbers, and no member waits for another. Keys and MACs work as in
+:mod:`mrcore.wire.fetch_messages`, with the cluster in place of a job::
 
-    who dials                                       who listens
+    sender                                          receiver
     magic, nonce                        ---------->
                                         <---------- magic, nonce
     tell(nothing)                       ---------->
@@ -48,26 +48,26 @@ _CONTEXT = b"members"
 
 
 def key_of_members(secret: bytes, token: bytes) -> bytes:
-    """Returns the key of a cluster's members: another one for each join token, so that who had the old one has no part.
+    """Derives the membership key from a join token, so that rotating the token excludes holders of the old one.
 
     Args:
-        secret: the coordinator's, of :func:`mrcore.distributed.coordinator.state_folder.own_secret`.
+        secret: the coordinator's secret, from :func:`mrcore.distributed.coordinator.state_folder.own_secret`.
     """
     return hmac.digest(secret, _CONTEXT + hmac.digest(secret, token, hashlib.sha256), hashlib.sha256)
 
 
 def name_of(key: bytes) -> str:
-    """Returns the name that stands for a key, where requests have that of a job. It says nothing else about the key."""
+    """Returns the name that identifies a membership key in the ``job`` field of requests, without revealing it."""
     assert len(key) == KEY_BYTES
     return f"members-{hashlib.sha256(key).hexdigest()[:16]}"
 
 
 class SpeakingEnd:
-    """The side that dials; see :class:`mrcore.net.greeting.Exchange` for its methods until it is known.
+    """The sending side of a membership connection. Implements :class:`mrcore.net.greeting.Exchange`.
 
     Args:
-        key: of the members.
-        nonce: ``NONCE_BYTES`` bytes from the system's source of secrets, drawn for this connection alone.
+        key: the membership key.
+        nonce: ``NONCE_BYTES`` cryptographically random bytes, unique to this connection.
         binding: SHA-256 of the other side's certificate as this side sees it.
         deadline_ns: when the other side must have answered.
     """
@@ -84,11 +84,11 @@ class SpeakingEnd:
         self._count = 0
 
     def handle_start(self, now_ns: int) -> Step:
-        """Begins."""
+        """Returns the step that sends our magic and nonce."""
         return Step(State.GREETED, MAGIC + self._nonce)
 
     def handle_bytes(self, data: bytes, now_ns: int) -> Step:
-        """Takes bytes of the other side: its greeting, and then its only answer."""
+        """Handles bytes from the peer: first its greeting, then the answer that proves that it has the key."""
         self._heard += data
         try:
             if self._seals is None:
@@ -101,24 +101,26 @@ class SpeakingEnd:
             if len(self._heard) < ANSWER_BYTES:
                 return Step(State.PROVED)
             if not hmac.compare_digest(self._heard, self._seals.answer(self._key, 0, 0, Kind.HEARD, 0)):
-                raise AuthenticationError("it does not have this cluster's key: it may belong to another cluster")
+                raise AuthenticationError("the peer does not have this cluster's key: it may belong to another cluster")
         except (AuthenticationError, ProtocolError) as error:
             return Step(State.REFUSED, error=error)
         return Step(State.AUTHENTICATED, peer=Peer(Role.WORKER, "member", SPOKEN.newest, is_newer=False))
 
     def handle_end(self) -> Step:
-        """Takes the end of the stream."""
-        why = "it does not accept us as a member: it may belong to another cluster"
-        return Step(State.REFUSED, error=AuthenticationError(why))
+        """Fails the handshake, because the peer has closed the connection."""
+        message = "the peer does not accept us as a member: it may belong to another cluster"
+        return Step(State.REFUSED, error=AuthenticationError(message))
 
     def handle_time(self, now_ns: int) -> Step:
-        """Ends the wait if the deadline is over."""
+        """Fails the handshake if the deadline has passed."""
         if now_ns < self._deadline_ns:
             return Step(State.GREETED)
-        return Step(State.REFUSED, error=AuthenticationError("it did not answer in time: check address and network"))
+        return Step(
+            State.REFUSED, error=AuthenticationError("the peer did not answer in time: check address and network")
+        )
 
     def tell(self, body: bytes, stamp: int = 0) -> bytes:
-        """Returns a message as bytes to send, with the stamp of this moment if the caller gives one.
+        """Returns an encoded and authenticated message, with an optional hybrid timestamp.
 
         Raises:
             ProtocolError: it is too large.

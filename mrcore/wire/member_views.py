@@ -22,20 +22,20 @@ class AskRing(msgspec.Struct, frozen=True, array_like=True, tag="ask_ring"):
 
 
 class AskHolders(msgspec.Struct, frozen=True, array_like=True, tag="ask_holders"):
-    """Asks who has something: for a :class:`HoldersView`."""
+    """Asks which hosts hold a key. The answer is a :class:`HoldersView`."""
 
     key: Annotated[str, msgspec.Meta(min_length=1, max_length=COUNTER_NAME_MAX)]
 
 
 class SeenMember(msgspec.Struct, frozen=True, array_like=True):
-    """A process of the cluster, as the gossip knows it."""
+    """A process of the cluster, according to the gossip protocol."""
 
     name: _Name
     host: HostName
     status: Text  # "alive", "suspect" or "dead"
-    since: float  # seconds since 1970, when that was learnt
+    since: float  # the Unix time at which this status was learned
     in_ring: bool
-    addresses: Addresses = ()  # empty: nobody can dial it
+    addresses: Addresses = ()  # empty if it accepts no connections
 
 
 class MembersView(msgspec.Struct, frozen=True, array_like=True, tag="members_view"):
@@ -45,19 +45,19 @@ class MembersView(msgspec.Struct, frozen=True, array_like=True, tag="members_vie
 
 
 class SeenSeat(msgspec.Struct, frozen=True, array_like=True):
-    """A member of the ring, in the order of their places."""
+    """A member of the ring. Members are listed in the order of their positions (``place``)."""
 
     place: Annotated[int, msgspec.Meta(ge=0)]
     host: HostName
-    predecessor: str  # hosts; empty: it has not answered
+    predecessor: str  # a host name, or empty if this member has not answered
     successors: _Hosts
 
 
 class RingView(msgspec.Struct, frozen=True, array_like=True, tag="ring_view"):
     """Answers AskRing."""
 
-    hosts: Count  # that could have a member
-    hosts_min: Count  # which a ring needs
+    hosts: Count  # hosts that are eligible for the ring
+    hosts_min: Count  # hosts needed to form a ring
     seats: Annotated[tuple[SeenSeat, ...], msgspec.Meta(max_length=_MANY)]  # empty: there is no ring
     fault: Text = ""  # what is wrong with it
 
@@ -66,8 +66,8 @@ class HoldersView(msgspec.Struct, frozen=True, array_like=True, tag="holders_vie
     """Answers AskHolders."""
 
     place: Annotated[int, msgspec.Meta(ge=0)]
-    owner: str  # host; empty: nobody has answered
+    owner: str  # a host name, or empty if the lookup got no answer
     replicas: _Hosts
     hops: Count
     timeouts: Count
-    holders: Annotated[dict[str, tuple[str, ...]], msgspec.Meta(max_length=_MANY)]  # by what they have
+    holders: Annotated[dict[str, tuple[str, ...]], msgspec.Meta(max_length=_MANY)]  # keyed by the item held

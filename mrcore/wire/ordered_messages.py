@@ -1,30 +1,26 @@
-"""Messages between coordinators that check each other and their workers and drivers.
+"""Messages between PBFT coordinators and their clients, which are workers and drivers.
 
-A worker has a connection to each coordinator, and on top of these one *ordered* connection to the cluster. What it says
-there is in signed requests, which the coordinators put into one order. What it hears comes from each of them, in
-numbered pieces, and counts when f + 1 have said the same.
+A client has a connection to each coordinator, and on top of these one logical *ordered* connection to the cluster. It
+sends data on that connection in signed requests, which the coordinators put into a total order. It receives data from
+every coordinator in numbered pieces, and accepts a piece once f + 1 copies match.
 
-=================  =====================================================================================
-from a client      says
-=================  =====================================================================================
-:class:`Listen`    tell me what the cluster says on this connection, behind this piece
-:class:`Order`     put this request into the order
-:class:`AskProof`   sign what a step of mine has come to
-:class:`AskReplicaStatus` say where you are
-:class:`OfferBlobs`, :class:`AskPiece`, :class:`BlobPiece`: files, which need no order, for their names are their hashes
-=================  =====================================================================================
+From a client:
 
-=================  =====================================================================================
-to a client        says
-=================  =====================================================================================
-:class:`Identify`  which coordinator this is: the first message on each connection
-:class:`Said`      the next piece of what the cluster says
-:class:`Answered`  a request has run
-:class:`StepProof`, :class:`ReplicaStatus`: what was asked for
-:class:`HaveBlobs`, :class:`AskPiece`, :class:`BlobPiece`
-=================  =====================================================================================
+- :class:`Listen` subscribes to the output of an ordered connection.
+- :class:`Order` submits a request for ordering.
+- :class:`AskProof` and :class:`AskReplicaStatus` query one coordinator.
 
-What a request has is one of :class:`Words`, :class:`Noticed`.
+To a client:
+
+- :class:`Identify` is the first message on each connection.
+- :class:`Said` carries the next piece of output.
+- :class:`Answered` reports that a request was executed.
+- :class:`StepProof` and :class:`ReplicaStatus` answer the queries.
+
+:class:`OfferBlobs` (from a client), :class:`HaveBlobs` (to a client), :class:`AskPiece` and :class:`BlobPiece` transfer
+files. These need no ordering, because a file's name is its hash.
+
+The body of an ordered request is :class:`Words` or :class:`Noticed`.
 """
 
 from __future__ import annotations
@@ -42,14 +38,14 @@ from mrcore.wire.payloads import Codec
 from mrcore.wire.peer_messages import HaveBlobs, OfferBlobs
 
 WORDS_BYTES_MAX = 512 << 10
-"""Bytes that a client says in one request."""
+"""The most data that a client sends in one request."""
 PIECE_BYTES_MAX = 8 << 20
-"""Bytes that it hears in one piece."""
+"""The most data that a client receives in one piece."""
 NOTICED_MAX = 1000
 DONE = b""
 UNKNOWN = b"unknown"
 REFUSED = b"refused"
-"""What a request comes to. UNKNOWN: the connection has ended. REFUSED: nobody has let the client in."""
+"""The results of a request. UNKNOWN: the connection has ended. REFUSED: the client is not authorized."""
 
 Client = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 Opaque = Annotated[bytes, msgspec.Meta(max_length=2 << 20)]
@@ -61,7 +57,7 @@ class _Message(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Listen(_Message, frozen=True, tag="listen"):
-    """See the module. It also says that the client has all pieces up to this one, so they can go."""
+    """Subscribes to a connection's output after piece ``number``. Pieces up to that one may be discarded."""
 
     client: Client
     connection: Count
@@ -70,34 +66,34 @@ class Listen(_Message, frozen=True, tag="listen"):
 
 
 class Order(_Message, frozen=True, tag="order"):
-    """See the module."""
+    """Submits a signed request for ordering."""
 
     request: Opaque
 
 
 class Identify(_Message, frozen=True, tag="identify"):
-    """See the module."""
+    """Proves which coordinator this is. It is the first message on each connection."""
 
     proof: Proof  # the coordinator's signature, over its certificate
 
 
 class Said(_Message, frozen=True, tag="said"):
-    """See the module."""
+    """The next piece of the cluster's output on an ordered connection."""
 
     connection: Count
     number: Count  # from 1
     data: Annotated[bytes, msgspec.Meta(max_length=PIECE_BYTES_MAX)]
-    is_over: bool = False  # the cluster has ended the connection behind this
+    is_over: bool = False  # the cluster closed the connection after this piece
 
 
 class Answered(_Message, frozen=True, tag="answered"):
-    """See the module."""
+    """The reply to a request that has been executed."""
 
     reply: Opaque
 
 
 class AskProof(_Message, frozen=True, tag="ask_proof"):
-    """See the module."""
+    """Asks a coordinator to sign the result of one of the client's steps."""
 
     step: Name
 
@@ -110,15 +106,15 @@ class StepProof(_Message, frozen=True, tag="step_proof"):
 
 
 class AskReplicaStatus(_Message, frozen=True, tag="ask_standing"):
-    """See the module."""
+    """Asks a coordinator for its :class:`ReplicaStatus`."""
 
 
 class ReplicaStatus(_Message, frozen=True, tag="standing"):
-    """Where a coordinator is in the order. Nobody has checked it."""
+    """A coordinator's own, unverified report of its view and its position in the log."""
 
     view: Count
     executed: Count  # requests that were ordered together count as one
-    said: Proof  # a hash of all that its machine has said: the same at honest ones that have executed as much
+    said: Proof  # a hash of all output of its state machine; equal on honest replicas at the same position
 
 
 FromClient = Listen | Order | AskProof | AskReplicaStatus | OfferBlobs | AskPiece | BlobPiece
@@ -127,7 +123,7 @@ FROM_CLIENT: Codec[FromClient] = Codec(FromClient, 16 << 20)
 TO_CLIENT: Codec[ToClient] = Codec(ToClient, FRAME_MAX)
 
 
-# What requests have.
+# The bodies of ordered requests.
 
 
 class Ending(enum.IntEnum):
@@ -139,7 +135,7 @@ class Ending(enum.IntEnum):
 
 
 class Introduction(msgspec.Struct, frozen=True, array_like=True):
-    """Who a client is. A join or submit key has signed its public key with this name."""
+    """A client's identity. The certificate signs its public key and name with a join or submit key."""
 
     role: Annotated[int, msgspec.Meta(ge=1, le=4)]
     identity: Client
@@ -147,23 +143,24 @@ class Introduction(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Words(_Message, frozen=True, tag="words"):
-    """The next bytes on a connection. Its number is the time when it began, in microseconds since 1970, or more.
+    """The next bytes from a client on an ordered connection.
 
-    They name the key that has let their client in, so they come to the same when they run again under other keys.
+    The connection's number is at least its start time, in microseconds since 1970. The request names the key that
+    authorized the client, so a replay gives the same result even after the keys have changed.
     """
 
     connection: Count
     data: Annotated[bytes, msgspec.Meta(max_length=WORDS_BYTES_MAX)]
-    introduction: Introduction | None = None  # with the first ones
+    introduction: Introduction | None = None  # only in the first request
     ending: Ending = Ending.NOT
     authority: Proof = b""  # the public join or submit key
 
 
 class Noticed(_Message, frozen=True, tag="noticed"):
-    """A coordinator says that time has passed, and which clients it does not hear any more."""
+    """A coordinator's report that time has passed, and of the clients that it has lost contact with."""
 
     gone: Annotated[tuple[tuple[Client, Count, bool], ...], msgspec.Meta(max_length=NOTICED_MAX)] = ()
-    """Client, connection, and whether that broke: else its process has ended."""
+    """(client, connection, whether the connection broke). If it did not break, the client's process has exited."""
 
 
 _Ordered: Any = Words | Noticed
@@ -172,12 +169,12 @@ encode_ordered = msgspec.msgpack.Encoder().encode
 
 
 def decode_ordered(data: bytes) -> Words | Noticed:
-    """Returns what a request has.
+    """Decodes the body of an ordered request.
 
     Raises:
-        ProtocolError: it is something else.
+        ProtocolError: the data is not a valid request.
     """
     try:
         return _DECODER.decode(data)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ProtocolError(f"a request that does not parse: {error}") from error
+        raise ProtocolError(f"an ordered request does not parse: {error}") from error

@@ -4,8 +4,8 @@ A codec belongs to one direction of a conversation: it knows the messages of tha
 Whatever the bytes are, decoding gives a message or a ProtocolError. The codec checks the bounds that the message types
 declare (msgspec's ``Meta``) before it allocates anything for them.
 
-Modules with the messages of every job do without ``from __future__ import annotations``: a decoder would compile each
-annotation from its text, in every process.
+The message modules that every job imports avoid ``from __future__ import annotations``: a decoder would have to compile
+each annotation from its text, in every process.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ def decode_payload(decoder: msgspec.msgpack.Decoder[M], payload: bytes | memoryv
     try:
         return decoder.decode(payload)
     except _NO_MESSAGE as error:
-        raise ProtocolError(f"a message that does not parse: {error}") from error
+        raise ProtocolError(f"a protocol message does not parse: {error}") from error
 
 
 class UnknownMessage(msgspec.Struct, frozen=True):
@@ -43,7 +43,7 @@ class UnknownMessage(msgspec.Struct, frozen=True):
 
 
 class _AnyMessage(msgspec.Struct, frozen=True, array_like=True):
-    """The tag, with which every message begins. The decoder passes over the rest and does not keep it."""
+    """The tag with which every message begins. The decoder skips the remaining fields."""
 
     tag: Annotated[str, msgspec.Meta(max_length=64)]
 
@@ -53,7 +53,7 @@ class Codec(Generic[M]):
 
     Args:
         messages: a union of tagged structs, all ``array_like``.
-        size_max: the limit for the bytes of a payload.
+        size_max: the size limit of a payload in bytes.
     """
 
     def __init__(self, messages: Any, size_max: int) -> None:
@@ -65,8 +65,8 @@ class Codec(Generic[M]):
     def encode(self, message: M) -> bytes:
         """Returns the message as a payload.
 
-        The method also decodes the payload, which doubles the cost. So a message out of bounds is an error where it was
-        made, and not at the other end, which would close the connection.
+        It also decodes the payload as a check, which doubles the cost. A message out of bounds thus fails at the
+        sender, and not at the receiver, which would close the connection.
 
         Raises:
             ProtocolError: the other side would refuse the message.
@@ -74,7 +74,7 @@ class Codec(Generic[M]):
         try:
             payload = msgspec.msgpack.encode(message)
         except _NO_BYTES as error:
-            raise ProtocolError(f"a message that cannot be sent: {error}") from error
+            raise ProtocolError(f"a protocol message cannot be sent: {error}") from error
         self.decode(payload)
         return payload
 
@@ -83,14 +83,14 @@ class Codec(Generic[M]):
 
         Args:
             payload: the payload of one frame.
-            peer_is_newer: the peer speaks a version that we do not (:class:`mrcore.wire.handshake.Peer`).
+            peer_is_newer: the peer supports a newer version (:class:`mrcore.wire.handshake.Peer`).
 
         Raises:
             ProtocolError: it is not a message of this direction, or one of its fields is out of bounds. If a newer peer
                 sends a tag that this direction does not have, the method returns :class:`UnknownMessage` instead.
         """
         if len(payload) > self.size_max:
-            raise ProtocolError(f"message of {len(payload)} bytes: the limit is {self.size_max}")
+            raise ProtocolError(f"a message of {len(payload)} bytes is too large: the limit is {self.size_max}")
         try:
             return decode_payload(self._decoder, payload)
         except ProtocolError:

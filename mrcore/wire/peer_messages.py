@@ -1,13 +1,7 @@
-"""What coordinators of one cluster say to each other, besides the messages of their log.
+"""Messages between the coordinators of a cluster, other than those of their replicated log.
 
-====================  ==================================================================================
-message               says
-====================  ==================================================================================
-:class:`Introduce`    who I am and whom I know: the first message on each connection
-:class:`OfferBlobs`   a step needs these blobs: get them from me
-:class:`HaveBlobs`    I have them all
-:class:`AskPiece`     give me a piece of a blob; :class:`BlobPiece` is the answer
-====================  ==================================================================================
+:class:`Introduce` opens each connection. A coordinator announces the blobs of a step with :class:`OfferBlobs`. The
+receiver pulls them with :class:`AskPiece` and :class:`BlobPiece`, and confirms with :class:`HaveBlobs`.
 """
 
 from __future__ import annotations
@@ -24,33 +18,33 @@ BLOBS_MAX = 1 << 20
 
 
 class Introduce(msgspec.Struct, frozen=True, array_like=True, tag="introduce"):
-    """See the module."""
+    """The sender's identity and cluster configuration. It is the first message on each connection."""
 
-    to: Text  # the number of the one that I take you for
-    name: Text  # mine in the log
-    release: Text  # of mrcore
+    to: Text  # the number that the sender expects the receiver to have
+    name: Text  # the sender's name in the log
+    release: Text  # its mrcore version
     coordinators: Annotated[tuple[Text, ...], msgspec.Meta(max_length=COORDINATORS_MAX)]  # their addresses, in order
-    state: Annotated[str, msgspec.Meta(min_length=1, max_length=32)]  # a random name of my state directory
-    process: Annotated[str, msgspec.Meta(max_length=32)]  # a random name of my process
-    group: Annotated[str, msgspec.Meta(max_length=32)]  # to which I belong; empty: to none yet
-    tokens: Annotated[str, msgspec.Meta(max_length=64)]  # a hash that is the same when our tokens are
+    state: Annotated[str, msgspec.Meta(min_length=1, max_length=32)]  # a random ID of its state directory
+    process: Annotated[str, msgspec.Meta(max_length=32)]  # a random ID of its process
+    group: Annotated[str, msgspec.Meta(max_length=32)]  # its group, or empty if it has none yet
+    tokens: Annotated[str, msgspec.Meta(max_length=64)]  # a hash of its tokens, for comparison
 
 
 class OfferedBlob(msgspec.Struct, frozen=True, array_like=True):
-    """A blob that somebody has."""
+    """The name and size of a blob that the sender has."""
 
     name: BlobName
     size: BlobBytes
 
 
 class OfferBlobs(msgspec.Struct, frozen=True, array_like=True, tag="offer_blobs"):
-    """See the module."""
+    """Announces the blobs that a step needs, which the receiver should pull from the sender."""
 
     step: Name
     blobs: Annotated[tuple[OfferedBlob, ...], msgspec.Meta(max_length=BLOBS_MAX)]
 
 
 class HaveBlobs(msgspec.Struct, frozen=True, array_like=True, tag="have_blobs"):
-    """See the module."""
+    """Confirms that the sender has all blobs of a step."""
 
     step: Name

@@ -1,7 +1,7 @@
-"""Frames with a stamp each, by which a message counts as older than all that follows from it.
+"""Frames with a hybrid logical timestamp, which orders each message before all of its effects.
 
-After the handshake, each payload begins with a hybrid stamp (u64, little-endian) of the moment when it was made. Both
-ends of a connection use this class, so nobody can forget to send a stamp, or to take one over.
+After the handshake, each payload begins with the timestamp (u64, little-endian) of its creation. Both ends of a
+connection use this class, so every message is timestamped, and advances the receiver's clock.
 """
 
 from __future__ import annotations
@@ -21,31 +21,31 @@ _STAMP = struct.Struct("<Q")
 
 
 class Clock(Protocol):
-    """Gives the stamps of a process, from any of its threads."""
+    """A thread-safe hybrid logical clock."""
 
     def stamp(self) -> int:
-        """Returns the stamp of an event that happens now."""
+        """Returns a new timestamp."""
         ...
 
     def receive(self, stamp: int) -> int:
-        """Takes over a stamp that came with a message, unless it is too far ahead.
+        """Advances the clock to a received timestamp, unless that is too far ahead.
 
         Returns:
-            By how many milliseconds it is ahead of the time here; below zero: behind it.
+            The milliseconds by which the timestamp is ahead of local time; negative if it is behind.
         """
         ...
 
 
 class StampedFrames:
-    """One end of a connection, from the end of its handshake on.
+    """Encodes and decodes the timestamped frames of one connection after its handshake.
 
     Args:
-        clock: of this process.
-        size_max: the limit for the bytes of a message that the other end sends.
-        hear: is told of each stamp that comes, and by how many milliseconds it is ahead of the time here.
+        clock: this process's clock.
+        size_max: the size limit of a received message in bytes.
+        hear: called with each received timestamp, and the milliseconds by which it is ahead of local time.
 
     Attributes:
-        stamp: of the last message that has come.
+        stamp: the timestamp of the last received message.
     """
 
     def __init__(
@@ -61,22 +61,22 @@ class StampedFrames:
 
         Args:
             message: its payload.
-            stamp: when it was written; None: now.
+            stamp: its timestamp, or None for now.
 
         Raises:
             ProtocolError: the message is larger than ``FRAME_MAX`` bytes.
         """
         if len(message) > FRAME_MAX:
-            raise ProtocolError(f"message of {len(message)} bytes: the limit is {FRAME_MAX}")
+            raise ProtocolError(f"a message of {len(message)} bytes is too large: the limit is {FRAME_MAX}")
         return _HEAD.pack(_STAMP.size + len(message), self._clock.stamp() if stamp is None else stamp) + message
 
     def feed(self, data: bytes) -> Iterator[memoryview]:
         """Adds received bytes and yields the messages that they complete.
 
-        This is a generator, so it adds nothing before the first message is asked for.
+        This is a generator, so it has no effect until it is iterated.
 
         Raises:
-            ProtocolError: a frame is too long, or has no stamp. The stream is of no more use.
+            ProtocolError: a frame is too long, or has no timestamp. The stream is then unusable.
         """
         for payload in self._decoder.feed(data):
             if len(payload) < _STAMP.size:
@@ -86,5 +86,5 @@ class StampedFrames:
             yield memoryview(payload)[_STAMP.size :]
 
     def take_rest(self) -> bytes:
-        """Returns the received bytes that are left, for another reader, and forgets them."""
+        """Removes and returns the buffered bytes, to hand them to another decoder."""
         return self._decoder.take_rest()
