@@ -305,7 +305,8 @@ def error_of(
 
     Identities in its text are only claims, because the peer has proved nothing.
     """
-    title = peer.role.title if peer else "coordinator" if own_hello.role.dials else "peer"
+    default_title = "coordinator" if own_hello.role.dials else "peer"
+    title = peer.role.title if peer else default_title
     name = f"the {title} {peer.identity}" if peer and peer.identity != title else f"the {title}"
     match event:
         case Event.VERSIONS_DIFFERED if peer:
