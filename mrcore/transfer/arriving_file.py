@@ -1,7 +1,7 @@
-"""A file while it is fetched: ``NAME.part``, or ``NAME@PARTITION.part`` for a slice, until it is whole and sound.
+"""A file being fetched. It is named ``NAME.part``, or ``NAME@PARTITION.part`` for a slice, until it is verified.
 
-The bytes come in order, but in several pieces and over several connections. A thread whose connection was given up may
-still write the bytes that it has received. They are the same bytes at the same place, so they do no harm.
+The bytes arrive in order, but in several pieces and over several connections. A thread whose connection was abandoned
+may still write the bytes that it has received. They are the same bytes at the same offset, so this is harmless.
 """
 
 from __future__ import annotations
@@ -31,13 +31,14 @@ CACHED_BYTES = 16 << 20  # the end of a file that is not evicted, because the di
 
 
 class ArrivingFile:
-    """See the module.
+    """The temporary file of a download, with its progress and running checksum.
 
     Attributes:
-        path: where it will be.
-        written: bytes that are there, from the first one on.
-        taken: bytes that were taken for it from the disk budget.
-        proof: of a slice, if workers have agreed on the output (:mod:`mrcore.storage.outputs.output_digests`).
+        path: its final path.
+        written: the number of bytes written so far.
+        taken: the bytes reserved for it from the disk budget.
+        proof: the proof of a slice, if workers have agreed on the output
+            (:mod:`mrcore.storage.outputs.output_digests`).
     """
 
     def __init__(self, folder: bytes, wanted: Input, *, sync: bool = False, evict: bool = False) -> None:
@@ -54,31 +55,31 @@ class ArrivingFile:
 
     @property
     def is_summed(self) -> bool:
-        """Whether somebody has to look at the bytes when they come, because a checksum of the whole file is known."""
+        """Whether the file's checksum is known, so that all bytes must be passed to :meth:`add`."""
         return self._check is not None
 
     def open(self) -> Piece:
-        """Opens the file for what comes next."""
+        """Opens the temporary file for writing at the first missing byte."""
         with writing(self._part):
             fd = open_own_file(self._part, os.O_WRONLY | os.O_CREAT | (0 if self.written else os.O_TRUNC), mode=0o666)
         return Piece(self.path, fd, self.written, sync=self._sync, evict=self._evict)
 
     def add(self, count: int, data: memoryview) -> None:
-        """Takes note of bytes that were written behind the others. ``data`` may be empty if the file is not summed."""
+        """Records that ``count`` bytes were appended. ``data`` may be empty if the file has no checksum."""
         if self._check is not None:
             self._check.update(data)
         self.written += count
 
     def verify(self) -> None:
-        """Checks a file that is complete, and waits until it is on the disk if it has to be.
+        """Verifies the complete file, and syncs it if requested.
 
-        A slice has to open as a run file that has this partition and no other. Its blocks have checksums of their own,
-        which the task checks that reads it. If workers have agreed on the output, the bytes have to be those.
+        A slice must open as a run file with only the requested partition. Its blocks have their own checksums, which
+        the reading task verifies. If workers have agreed on the output, the file must match that digest.
 
         Raises:
-            CorruptionError: it is not what was asked for.
-            InputError: it cannot be read.
-            MrcoreError: the disk has refused it.
+            CorruptionError: the content is not the requested data.
+            InputError: the file cannot be read.
+            MrcoreError: the sync failed.
         """
         if self._check is not None and self._check.digest() != self._wanted.check:
             raise CorruptionError(f"a fetched file fails its checksum: {shown(self.path)}")
@@ -97,22 +98,23 @@ class ArrivingFile:
                 sync_file(self._part)
 
     def publish(self) -> None:
-        """Gives the file its name."""
+        """Renames the temporary file to its final path."""
         publish(self._part, self.path)
 
     def remove(self) -> None:
-        """Removes what has come."""
+        """Removes the temporary file, if it exists."""
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self._part)
 
 
 class Piece:
-    """A part of a file, as one connection brings it; a context manager that closes the file.
+    """Writes the range of a file that arrives in one answer. As a context manager, it closes the file.
 
-    Its errors are those of :func:`mrcore.storage.filesystem.files.writing`, which no error of the network is.
+    It raises the errors of :func:`mrcore.storage.filesystem.files.writing`, so callers can distinguish disk errors from
+    network errors.
 
     Attributes:
-        offset: in the file, of the next byte.
+        offset: the file offset of the next byte.
     """
 
     def __init__(self, path: bytes, fd: int, offset: int, *, sync: bool, evict: bool) -> None:
@@ -130,7 +132,11 @@ class Piece:
 
     @contextlib.contextmanager
     def receiving(self, size: int) -> Iterator[None]:
-        """Surrounds the writing of ``size`` bytes. If they will be synced, the disk takes them while the next come."""
+        """Wraps the writing of ``size`` bytes, to make a later sync cheap.
+
+        For a large piece that will be synced, it preallocates the space before and starts writeback afterwards, so the
+        disk works while the next piece arrives. With ``evict``, it also drops older pages from the cache.
+        """
         start = self.offset
         prepares_sync = self._sync and size >= LARGE_PIECE_BYTES
         if prepares_sync:
@@ -144,7 +150,7 @@ class Piece:
                 os.posix_fadvise(self._fd, 0, start - CACHED_BYTES, os.POSIX_FADV_DONTNEED)
 
     def write(self, data: memoryview) -> None:
-        """Writes bytes behind the last ones."""
+        """Writes all of ``data`` at the current offset, and advances the offset."""
         with writing(self._path):
             while data:
                 written = os.pwrite(self._fd, data, self.offset)
@@ -152,12 +158,12 @@ class Piece:
                 self.offset = self.offset + written
 
     def drain(self, pipe: int, count: int) -> None:
-        """Writes bytes that are in a pipe, without a copy if the file system can do that."""
+        """Moves ``count`` bytes from a pipe into the file, with splice(2) if the file system supports it."""
         while count:
             try:
                 written = os.splice(pipe, self._fd, count, offset_dst=self.offset)
                 self.offset += written
-            except OSError:  # a file system that is full says so again
+            except OSError:  # fall back to a write, which also reports a full disk
                 data = os.read(pipe, count)
                 written = len(data)
                 self.write(memoryview(data))

@@ -1,4 +1,4 @@
-"""The client's side of TLS on a blocking socket, for a connection that receives much.
+"""A TLS client on a blocking socket, optimized for receiving bulk data.
 
 ``ssl.SSLSocket`` makes two system calls for each record of 16 KiB, one for its header and one for its body, and Python
 cannot turn on OpenSSL's read-ahead. This class receives many records with one call, and decrypts them from memory.
@@ -11,11 +11,11 @@ import ssl
 
 from mrcore.net.port_tls import binding_of
 
-RECEIVE_BYTES = 128 << 10  # little enough that the copies stay in the processor's cache
+RECEIVE_BYTES = 128 << 10  # small enough that the copies stay in the CPU cache
 
 
 class BufferedTls:
-    """Has the methods of a socket that a reader needs, and raises OSError like them. The caller closes ``peer``."""
+    """A TLS stream with a socket's ``sendall`` and ``recv_into``. It raises OSError. The caller closes ``peer``."""
 
     def __init__(self, peer: socket.socket, context: ssl.SSLContext, host: str) -> None:
         self._peer = peer
@@ -25,7 +25,7 @@ class BufferedTls:
         self._ciphertext = memoryview(bytearray(RECEIVE_BYTES))
 
     def handshake(self) -> bytes:
-        """Agrees on keys, and returns the hash of the server's certificate."""
+        """Performs the TLS handshake, and returns the hash of the server's certificate."""
         while True:
             try:
                 self._tls.do_handshake()

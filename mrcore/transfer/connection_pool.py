@@ -1,6 +1,6 @@
-"""Connections to data ports that nobody uses just now, for the next reader: many small files would else need one each.
+"""A pool of idle data port connections, so that reading many small files does not need a connection for each.
 
-The cache is the process's: this module has global state.
+The pool is global to the process.
 """
 
 from __future__ import annotations
@@ -15,15 +15,15 @@ if TYPE_CHECKING:
     from mrcore.transfer.remote_reader import DataConnection
 
 IDLE_S = 5.0
-"""The other side ends a connection on which nothing was asked for 10 seconds."""
+"""How long an idle connection may be reused. The server closes it after 10 seconds."""
 IDLE_MAX = 16
 
 
 class _Idle(NamedTuple):
-    where: tuple[str, str]  # address and list
+    where: tuple[str, str]  # the address, and the name of the file list
     connection: DataConnection
     until: float
-    pid: int  # a child must not speak on the connections of its parent
+    pid: int  # a forked child must not use its parent's connections
 
 
 _idle: list[_Idle] = []  # the oldest first; several threads may read and send parts of one list
@@ -31,10 +31,10 @@ _lock = threading.Lock()
 
 
 def take_connection(address: str, name: str) -> DataConnection | None:
-    """Returns a connection that can ask for files of a list, if there is one. It may have ended by now."""
+    """Removes and returns a pooled connection for an address and file list, or None. The server may have closed it."""
     with _lock:
-        at = next((at for at in reversed(range(len(_idle))) if _idle[at].where == (address, name)), None)
-        idle = None if at is None else _idle.pop(at)
+        index = next((index for index in reversed(range(len(_idle))) if _idle[index].where == (address, name)), None)
+        idle = None if index is None else _idle.pop(index)
     if idle is None or idle.pid != os.getpid():
         return None
     if time.monotonic() < idle.until:
@@ -44,9 +44,9 @@ def take_connection(address: str, name: str) -> DataConnection | None:
 
 
 def keep_connection(address: str, name: str, connection: DataConnection) -> None:
-    """Keeps a connection on which no answer is due. It is this module's from now on."""
+    """Returns a connection to the pool, which takes ownership. It must have no pending answers."""
     with _lock:
         _idle.append(_Idle((address, name), connection, time.monotonic() + IDLE_S, os.getpid()))
-        old = _idle.pop(0) if len(_idle) > IDLE_MAX else None
-    if old is not None and old.pid == os.getpid():
-        old.connection.close()
+        evicted = _idle.pop(0) if len(_idle) > IDLE_MAX else None
+    if evicted is not None and evicted.pid == os.getpid():
+        evicted.connection.close()

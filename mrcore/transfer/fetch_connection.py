@@ -1,7 +1,7 @@
-"""A reader's connection to a data port: dials, asks, and moves what comes into files.
+"""A reader's connection to a data port: it connects, sends requests, and writes the received bytes into files.
 
-One thread uses it, and blocks in system calls. Others may only :meth:`FetchConnection.interrupt` it, which ends these
-calls at once. There are no time limits here: :mod:`mrcore.transfer.fetching` has them.
+One thread uses it, with blocking system calls. Other threads may only call :meth:`FetchConnection.interrupt`, which
+aborts those calls at once. Timeouts are handled by :mod:`mrcore.transfer.fetching`.
 """
 
 from __future__ import annotations
@@ -38,26 +38,28 @@ if TYPE_CHECKING:
 
 BUFFER_BYTES = 256 << 10
 LARGE_ANSWER_BYTES = 4 << 20
-"""Such an answer gets a buffer of ``MOVE_BYTES``, because the fetcher's bookkeeping for each move is costly. Answers
-are this large only while few connections are busy (:mod:`mrcore.transfer.fetch_sizes`)."""
-SPLICE_BYTES = 64 << 10  # fewer are received like any others
+"""An answer of this size gets a buffer of ``MOVE_BYTES``, because the fetcher's bookkeeping for each move is costly.
+
+Answers are this large only while few connections are busy (:mod:`mrcore.transfer.fetch_sizes`).
+"""
+SPLICE_BYTES = 64 << 10  # the minimum size for splice(2)
 PIPE_BYTES = 1 << 20
 MOVE_BYTES = PIPE_BYTES
-SOON_S = 0.5  # much less than the silence after which a holder counts as one that gives nothing
+SOON_S = 0.5  # the time limit of one move; far below the timeout for a silent holder
 
 
 class FetchConnection:
-    """See the module; a context manager that closes it.
+    """A blocking client connection to a data port. As a context manager, it closes itself.
 
     Args:
-        address: HOST:PORT, behind ``PLAIN`` if the holder speaks without TLS.
-        job, key: the files are of this job.
-        tls: of the reader's side. It may take any certificate: the key's proofs cover it.
-        in_small_packets: have both sides send packets that go through every network.
-        proofs: ask for slices with proofs.
+        address: HOST:PORT, prefixed with ``PLAIN`` if the holder does not use TLS.
+        job, key: the job whose files are fetched, and its key.
+        tls: the client context. It may accept any certificate, since the MACs cover the certificate's hash.
+        in_small_packets: whether to limit the TCP segments of both sides to a size that every network carries.
+        proofs: whether to request proofs for slices.
 
     Attributes:
-        proof: of the file that came last; empty if it has none.
+        proof: the proof of the most recent slice, or empty if there is none.
     """
 
     def __init__(
@@ -79,9 +81,9 @@ class FetchConnection:
         self._stream: socket.socket | BufferedTls = self._peer  # carries the bytes of the protocol
         self._proofs = proofs
         self.proof = b""
-        self._changing = threading.Lock()  # so that nobody shuts a descriptor down that is somebody else's by now
+        self._changing = threading.Lock()  # prevents shutting down a descriptor that was closed and reused
         self._is_over = False
-        self._asks: dict[int, Ask] = {}  # by their number
+        self._asks: dict[int, Ask] = {}  # pending requests by number
         self._asked = 0
         self._end: ReaderEnd | None = None
         self._pipe: tuple[int, ...] = ()
@@ -97,37 +99,37 @@ class FetchConnection:
             os.close(fd)
 
     def interrupt(self) -> None:
-        """Ends what the connection's thread waits for, and all that it would wait for later."""
+        """Aborts the current blocking call of the connection's thread, and makes all later calls fail."""
         self._is_over = True
         with self._changing, contextlib.suppress(OSError):
             self._peer.shutdown(socket.SHUT_RDWR)
 
     def _go_on(self) -> None:
-        if self._is_over:  # it may have been interrupted when there was nothing to end yet
+        if self._is_over:  # interrupt() may have run before there was a socket to shut down
             raise ConnectionAbortedError
 
     def dial(self) -> None:
         """Connects, and exchanges greetings.
 
         Raises:
-            OSError: nobody answers there.
-            ProtocolError: somebody else does, or it is no address.
+            OSError: the connection failed.
+            ProtocolError: the address is invalid, or the peer is not a data port.
         """
         host, _, port = self._address.rpartition(":")
         try:
-            family, kind, number, _, address = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM)[0]
+            family, kind, protocol, _, address = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM)[0]
         except (UnicodeError, OverflowError) as error:
             raise ProtocolError(f"not an address: {self._address!r}") from error
-        self._replace(socket.socket(family, kind, number))
+        self._replace(socket.socket(family, kind, protocol))
         if self._in_small_packets:
             self._peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)
         self._peer.setblocking(False)
         with contextlib.suppress(BlockingIOError):
             self._peer.connect(address)
         self._go_on()
-        waiting = select.poll()
-        waiting.register(self._peer, select.POLLOUT)
-        waiting.poll()
+        poller = select.poll()
+        poller.register(self._peer, select.POLLOUT)
+        poller.poll()
         if code := self._peer.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
         self._peer.setblocking(True)
@@ -153,13 +155,13 @@ class FetchConnection:
 
     @property
     def is_waiting(self) -> bool:
-        """Whether an answer is due."""
+        """Whether any request is still unanswered."""
         return self._end is not None and self._end.is_waiting
 
     def ask(self, ask: Ask) -> None:
         """Sends a request."""
         assert self._end is not None
-        names = [one.name for one in ask.inputs]
+        names = [file.name for file in ask.inputs]
         self._asks[self._asked] = ask
         self._asked += 1
         first = ask.inputs[0]
@@ -167,67 +169,69 @@ class FetchConnection:
         self._stream.sendall(request)
 
     def answer(self) -> tuple[Input, Answer]:
-        """Returns what the holder says about the file that is due; its bytes follow.
+        """Reads the next answer header, and returns it with the input that it is about. The file's bytes follow.
 
         Raises:
-            OSError: the connection is over.
-            ProtocolError, AuthenticationError: no holder says this.
+            OSError: the connection has ended.
+            ProtocolError, AuthenticationError: the answer is invalid.
         """
         assert self._end is not None
         answer = self._end.answer(self._receive_all(ANSWER_BYTES))
         for number in [number for number in self._asks if number < answer.request]:
             del self._asks[number]
-        wanted = self._asks[answer.request].inputs[answer.place]
-        if self._proofs and answer.kind is Kind.FILE and wanted.partition != WHOLE:
+        file = self._asks[answer.request].inputs[answer.place]
+        if self._proofs and answer.kind is Kind.FILE and file.partition != WHOLE:
             self.proof = self._receive_all(DIGEST_BYTES * self._receive_all(1)[0])
-        return wanted, answer
+        return file, answer
 
     def _receive_all(self, size: int) -> bytes:
-        at = 0
-        while at < size:
-            at += _some(self._stream.recv_into(self._buffer[at:size]))
+        received = 0
+        while received < size:
+            received += _some(self._stream.recv_into(self._buffer[received:size]))
         return bytes(self._buffer[:size])
 
     def move(self, size: int, piece: Piece, *, unseen: bool) -> tuple[int, memoryview]:
-        """Writes some of the next ``size`` bytes into a file: as many as come soon, and not too many.
+        """Receives up to ``size`` bytes into a file. Stops early when the buffer is full or after ``SOON_S``.
 
         Args:
-            unseen: nobody needs to see the bytes. Then they go by a pipe, which saves a copy.
+            unseen: the caller does not need the bytes, so they may be spliced through a pipe, which saves a copy.
 
         Returns:
-            Their number, and the bytes, until the next call; none if they went by a pipe.
+            The number of bytes, and a view of them that is valid until the next call. The view is empty if they were
+            spliced.
         """
-        end = time.monotonic() + SOON_S
+        deadline = time.monotonic() + SOON_S
         if unseen and size >= SPLICE_BYTES and self._tls is None:
-            return self._splice(min(size, MOVE_BYTES), piece, end), self._buffer[:0]
+            return self._splice(min(size, MOVE_BYTES), piece, deadline), self._buffer[:0]
         if size >= LARGE_ANSWER_BYTES and len(self._buffer) < MOVE_BYTES:
             self._buffer = memoryview(bytearray(MOVE_BYTES))
-        at = 0
+        received = 0
         size = min(size, len(self._buffer) - piece.offset % BUFFER_BYTES)  # aligned writes get large pages in the cache
-        while at < size and (not at or time.monotonic() < end):
-            count = self._stream.recv_into(self._buffer[at:size])
-            if not count and at:
-                break  # the next call says so again
-            at += _some(count)
-        piece.write(self._buffer[:at])
-        return at, self._buffer[:at]
+        while received < size and (not received or time.monotonic() < deadline):
+            count = self._stream.recv_into(self._buffer[received:size])
+            if not count and received:
+                break  # the next call reports the end of the stream
+            received += _some(count)
+        piece.write(self._buffer[:received])
+        return received, self._buffer[:received]
 
-    def _splice(self, size: int, piece: Piece, end: float) -> int:
+    def _splice(self, size: int, piece: Piece, deadline: float) -> int:
+        """Moves up to ``size`` bytes from the socket to the file through a pipe, and returns their number."""
         if not self._pipe:
             self._pipe = os.pipe()
-            with contextlib.suppress(OSError):  # a user may have few large pipes
+            with contextlib.suppress(OSError):  # the kernel limits each user's large pipes
                 fcntl.fcntl(self._pipe[1], fcntl.F_SETPIPE_SZ, PIPE_BYTES)
-        at = 0
-        while at < size and (not at or time.monotonic() < end):
-            count = os.splice(self._peer.fileno(), self._pipe[1], size - at)
-            if not count and at:
+        moved = 0
+        while moved < size and (not moved or time.monotonic() < deadline):
+            count = os.splice(self._peer.fileno(), self._pipe[1], size - moved)
+            if not count and moved:
                 break
             piece.drain(self._pipe[0], _some(count))
-            at += count
-        return at
+            moved += count
+        return moved
 
     def skip(self, size: int) -> None:
-        """Throws the next ``size`` bytes away."""
+        """Receives and discards the next ``size`` bytes."""
         while size:
             size -= _some(self._stream.recv_into(self._buffer[:size]))
 

@@ -1,8 +1,8 @@
-"""What happens while files are fetched, and what is done about it: the words between the policy and its sockets.
+"""The events and actions that connect the fetch policy to its I/O.
 
-:mod:`mrcore.transfer.fetching` decides, :mod:`mrcore.transfer.fetcher` does. A connection is a number that is never
-used again. On each connection, events are about the file that is due: the first of the first request whose answer is
-not over.
+:mod:`mrcore.transfer.fetching` turns events into actions, and :mod:`mrcore.transfer.fetcher` executes them. A
+connection is identified by a number that is never reused. Its events refer to its *current file*: the first unfinished
+file of its oldest unfinished request.
 """
 
 from __future__ import annotations
@@ -17,19 +17,19 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.run_slices import Keys
     from mrcore.wire.cluster_fields import InputFile
 
-    Portion = tuple[int, Keys | None]  # of an output: a partition or WHOLE, and a key range of that partition
+    Portion = tuple[int, Keys | None]  # part of an output: a partition or WHOLE, and a key range of that partition
     InputKey = tuple[str, int, Keys | None]  # the name of a task, and a portion of its output
 
 
 class Place(NamedTuple):
-    """A worker that holds a file, and where its data port is. It may have several addresses, the best one first."""
+    """A worker that holds a file, with the addresses of its data port in order of preference."""
 
     holder: str
     addresses: tuple[str, ...]
 
 
 def places_of(file: InputFile) -> tuple[Place, ...]:
-    """Returns where an output is: at its holder, and at others that have a copy."""
+    """Returns the locations of an output: its original holder, followed by the holders of replicas."""
     return tuple([Place(addresses[0], addresses) for addresses in (file.addresses, *file.copies) if addresses])
 
 
@@ -37,14 +37,14 @@ class Input(NamedTuple):
     """A file to be fetched, or one partition of a run file.
 
     Attributes:
-        partition: WHOLE (:mod:`mrcore.engine.needs`), or that of the slice.
-        places: who has it, the best one first; at least one.
-        size: its bytes, if they are known: those of a slice are not.
-        check: its XXH3-64, as 8 bytes big-endian; empty if it is not known.
-        target: the name that it gets here, as specs have it (:mod:`mrcore.engine.needs`); empty: the same.
-        digest: of the whole output (:mod:`mrcore.storage.outputs.output_digests`), if workers have agreed on it; else
-            empty.
-        keys: the range of the partition that the slice has; None: all of it.
+        partition: the partition to fetch as a slice, or WHOLE (:mod:`mrcore.engine.needs`).
+        places: its holders in order of preference; at least one.
+        size: its size in bytes, or None if unknown, as for a slice.
+        check: its XXH3-64, as 8 bytes big-endian; empty if unknown.
+        target: its local name, as used in specs (:mod:`mrcore.engine.needs`); empty to use ``name``.
+        digest: the digest of the whole output (:mod:`mrcore.storage.outputs.output_digests`) if workers have agreed on
+            it, otherwise empty.
+        keys: the key range of the slice, or None for the whole partition.
     """
 
     name: str
@@ -58,12 +58,12 @@ class Input(NamedTuple):
 
     @property
     def portion(self) -> Portion:
-        """What is fetched of the file."""
+        """The partition and key range to fetch."""
         return self.partition, self.keys
 
     @property
     def key(self) -> InputKey:
-        """What the outputs of all attempts of a task have in common: the name without the attempt's number."""
+        """A key that is equal for all attempts of a task: the name without the attempt number, and the portion."""
         words = self.name.split(".")
         if words[3:] and words[3].isdecimal():
             del words[3]
@@ -71,7 +71,7 @@ class Input(NamedTuple):
 
 
 def input_of(file: InputFile, partition: int, keys: Keys | None = None) -> Input:
-    """Returns what to fetch of an output."""
+    """Returns the input that fetches one partition of an output, or all of it."""
     size, check = (file.size_bytes, file.check) if partition == WHOLE else (None, b"")
     return Input(file.name, partition, places_of(file), size, check, digest=file.digest, keys=keys)
 
@@ -80,19 +80,19 @@ def input_of(file: InputFile, partition: int, keys: Keys | None = None) -> Input
 
 
 class InputsAdded(NamedTuple):
-    """Somebody wants files, or knows new places of files that were wanted before."""
+    """The caller requests files, or provides new locations for files that it requested earlier."""
 
     inputs: tuple[Input, ...]
 
 
 class FilesRemoved(NamedTuple):
-    """Files that were stored are no longer there. They may be wanted again."""
+    """Fetched files were removed, and may be requested again."""
 
     keys: tuple[InputKey, ...]
 
 
 class StillWanted(NamedTuple):
-    """A file was reported as unreachable, and the reader has not been told of another place."""
+    """The caller still needs a file that was reported as unreachable, and knows no other location."""
 
     input: Input
 
@@ -104,40 +104,40 @@ class Connected(NamedTuple):
 
 
 class ConnectionBroke(NamedTuple):
-    """A connection could not be made, has ended, or said what makes no sense."""
+    """A connection could not be established, has ended, or has violated the protocol."""
 
     connection: int
 
 
 class FileBegan(NamedTuple):
-    """The holder has the file that is due, and its bytes follow."""
+    """The holder has the current file, and its bytes follow."""
 
     connection: int
-    size: int  # of the whole file or slice
+    size: int  # the size of the whole file or slice
 
 
 class BytesWritten(NamedTuple):
-    """Bytes of the file that is due have come, and are written."""
+    """Bytes of the current file were received and written."""
 
     connection: int
     size: int
 
 
 class FileStored(NamedTuple):
-    """The file that is due is complete and sound, and others can see it."""
+    """The current file is complete, verified and published."""
 
     connection: int
 
 
 class FileRefused(NamedTuple):
-    """The holder does not have the file that is due, or it is damaged, as the holder says or its bytes show."""
+    """The holder does not have the current file, or the file is corrupt at the holder or on arrival."""
 
     connection: int
     reason: LossReason
 
 
 class HolderBusy(NamedTuple):
-    """The holder does not answer the request whose answer is due. It may be asked again."""
+    """The holder declined the current request, which may be retried after ``after_ns``."""
 
     connection: int
     after_ns: int
@@ -166,10 +166,10 @@ Event = (
 
 
 class Connect(NamedTuple):
-    """Connect to a data port. Then tell of :class:`Connected` or :class:`ConnectionBroke`.
+    """Connect to a data port, then report :class:`Connected` or :class:`ConnectionBroke`.
 
     Attributes:
-        in_small_packets: have the other side send none that a tunnel on the way may swallow.
+        in_small_packets: whether to limit the segment size, in case a tunnel drops large packets.
     """
 
     connection: int
@@ -178,13 +178,13 @@ class Connect(NamedTuple):
 
 
 class Ask(NamedTuple):
-    """Send a request. Others may be before it on the connection.
+    """Send a request, possibly pipelined after others on the connection.
 
     Attributes:
-        inputs: all of one partition and key range.
-        offset: the first byte that is wanted of the first file; what comes before it is written, or is still to come on
-            this connection.
-        bytes_max: the answer ends when it has so many bytes of files.
+        inputs: the files, which all have the same partition and key range.
+        offset: where to start in the first file. Earlier bytes are already written, or still to arrive on this
+            connection.
+        bytes_max: the limit on file bytes in the answer.
     """
 
     connection: int
@@ -194,19 +194,19 @@ class Ask(NamedTuple):
 
 
 class Close(NamedTuple):
-    """End a connection. What is told of it afterwards does not count."""
+    """Close a connection. Later events about it are ignored."""
 
     connection: int
 
 
 class Discard(NamedTuple):
-    """Remove what is written of a file: it begins anew, if at all."""
+    """Remove a partly written file. Any retry starts from the beginning."""
 
     input: Input
 
 
 class ReportLost(NamedTuple):
-    """Say that a file cannot be had from any place that is known."""
+    """Report that a file is unavailable at all known locations."""
 
     input: Input
     reason: LossReason

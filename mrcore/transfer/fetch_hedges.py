@@ -1,14 +1,14 @@
-"""Says when a holder's answer is late, and whether another holder may be asked for the same files, too: a hedge.
+"""Decides when an answer is late, and whether to hedge: to request the same files from another holder as well.
 
-The first answer wins, so one slow holder does not make a reader slow (Dean and Barroso, "The Tail at Scale",
-Communications of the ACM 56(2), 2013). Two things keep hedges from becoming a load of their own:
+The first answer wins, so one slow holder does not slow down a reader (Dean and Barroso, "The Tail at Scale",
+Communications of the ACM 56(2), 2013). Two rules limit the extra load:
 
-- An answer is late when it has not begun after the time that 95 % of the last 256 took, and never before 10 ms. If many
-  were slow, four times the median counts instead. The same holds for connections, with 50 ms.
-- Each request pays for a twentieth of a hedge, and at most ten are saved up. Two may come before anything is paid, so
-  that small jobs have them, too.
+- An answer is late if it has not begun within the 95th percentile of the last 256 answers, or four times their median
+  if that is less, but never before 10 ms. The same applies to connecting, with a minimum of 50 ms.
+- Each request earns a twentieth of a hedge, and at most ten hedges can be saved up. The budget starts at two, so that
+  small jobs can hedge too.
 
-:mod:`mrcore.transfer.fetch_asking` asks this module, and sends the requests.
+:mod:`mrcore.transfer.fetch_asking` consults this module, and sends the requests.
 
 The slower connection is closed, because draining it would delay other files. Tied requests would not help: requests
 rarely queue, so both holders would answer.
@@ -27,37 +27,41 @@ HEDGES_MAX = 2  # for one request
 LATE_NS_MIN = 10_000_000
 CONNECT_LATE_NS_MIN = 50_000_000  # TLS takes a few round trips, and some processor time on both sides
 AVOID_NS = 2_000_000_000
-"""How long files that others have, too, are not asked of a holder that was late twice in a row."""
+"""How long a holder that was late twice in a row is avoided for files that have other holders."""
 NEVER = 1 << 62
 
-_TIMES = 256  # that count
+_TIMES = 256  # the number of recent latencies kept
 _MEDIANS = 4
-_PRICE = 20  # requests that pay for a hedge
+_PRICE = 20  # requests needed to earn one hedge
 _CREDIT = 2 * _PRICE
 _CREDIT_MAX = 10 * _PRICE
 
 
 class _Times:
-    """How long something took the last times, and so from when on it is late."""
+    """A window of recent latencies, from which the threshold for hedging is derived."""
 
     def __init__(self, least_ns: int) -> None:
         self._least_ns = least_ns
-        self._took = deque([CONNECT_LATE_NS_MIN], _TIMES)  # a guess, which counts until there are 20 others
+        # An initial guess, which matters until there are about 20 samples.
+        self._took = deque([CONNECT_LATE_NS_MIN], _TIMES)
 
     def note(self, took_ns: int) -> None:
         self._took.append(took_ns)
 
     def late_ns(self) -> int:
-        took = sorted(self._took)
-        return max(self._least_ns, min(took[(len(took) * 95 - 1) // 100], _MEDIANS * took[len(took) // 2]))
+        """Returns the 95th percentile, capped at a multiple of the median, and no less than the minimum."""
+        latencies = sorted(self._took)
+        return max(
+            self._least_ns, min(latencies[(len(latencies) * 95 - 1) // 100], _MEDIANS * latencies[len(latencies) // 2])
+        )
 
 
 class Hedges:
-    """See the module.
+    """Tracks the latency thresholds and the budget for hedged requests.
 
     Args:
-        is_on: whether any holder is ever late.
-        counts: of the worker, if this is one.
+        is_on: whether hedging is enabled.
+        counts: the worker's transfer counters, or None outside a worker.
 
     Attributes:
         sent: how many hedges were sent.
@@ -74,23 +78,23 @@ class Hedges:
         self.won = 0
 
     def connection_late_ns(self, now_ns: int) -> int:
-        """Returns when a connection that is begun now is late."""
+        """Returns the time at which a connection attempt that starts now becomes late."""
         return now_ns + self._connects.late_ns() if self._is_on else NEVER
 
     def answer_late_ns(self, now_ns: int) -> int:
-        """Returns when an answer that is expected from now on is late."""
+        """Returns the time at which an answer that is awaited from now on becomes late."""
         return now_ns + self._answers.late_ns() if self._is_on else NEVER
 
     def note_connection(self, took_ns: int) -> None:
-        """Notes how long it took to connect to a holder."""
+        """Records how long it took to connect to a holder."""
         self._connects.note(took_ns)
 
     def note_request(self) -> None:
-        """Notes that a request was sent that is no hedge."""
+        """Adds the credit that an ordinary request earns to the hedge budget."""
         self._credit = min(self._credit + 1, _CREDIT_MAX)
 
     def note_answer(self, request: Request, connection: Connection, now_ns: int) -> None:
-        """Notes which connection was the first to answer a request, and how long the reader has waited for it."""
+        """Records the latency of the first answer to a request, and whether a hedge won."""
         if request.since_ns is not None:
             self._answers.note(now_ns - request.since_ns)
             if self._counts is not None:
@@ -103,7 +107,7 @@ class Hedges:
                 self._counts.add("hedge_won")
 
     def take(self) -> bool:
-        """Whether a hedge may be sent. If so, it is paid."""
+        """Takes one hedge from the budget. Returns False if the budget is exhausted."""
         if self._credit < _PRICE:
             return False
         self._credit -= _PRICE

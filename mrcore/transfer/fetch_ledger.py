@@ -1,4 +1,4 @@
-"""What the policy of fetches remembers of files, holders and connections.
+"""The fetch policy's state of files, requests, connections and holders.
 
 Only :mod:`mrcore.transfer.fetching` and :mod:`mrcore.transfer.fetch_asking` change it.
 """
@@ -18,36 +18,36 @@ if TYPE_CHECKING:
 
 
 class FileState(enum.Enum):
-    """How far a file is."""
+    """The state of a file's fetch."""
 
     WAITING = "waiting"  # a holder will be asked for it
     ASKED = "asked"  # it is in a request, or the rest of it will be asked for on the same connection
     STORED = "stored"
-    LOST = "lost"  # until somebody knows a new place
+    LOST = "lost"  # until a new location is known
 
 
 class File:
-    """A file that was wanted.
+    """The progress of one requested file.
 
     Attributes:
-        has_begun: whether there is something to be discarded.
-        written: bytes that are on the disk, from the first one on.
-        asked_to: the end of what was asked for.
-        size: as the input or the first answer says.
-        holders: names of those that may have it, the best one first.
-        holder: the one that will be or was asked for it.
-        connection: on which it is asked for.
-        damages: how often it was damaged.
+        has_begun: whether a partial file exists, which a restart must discard.
+        written: the number of bytes written so far.
+        asked_to: the end offset of the bytes requested so far.
+        size: its size, from the input or the first answer.
+        holders: the names of the workers that may have it, in order of preference.
+        holder: the holder to which it is assigned.
+        connection: the connection on which it is requested.
+        damages: how many times it was found corrupt.
     """
 
-    def __init__(self, told: Input) -> None:
+    def __init__(self, source: Input) -> None:
         self.state = FileState.WAITING
         self.holder: Holder | None = None
         self.connection: Connection | None = None
-        self.take(told)
+        self.take(source)
 
     def take(self, told: Input) -> None:
-        """Begins anew, from what was told last."""
+        """Resets the progress, and adopts the latest description of the input."""
         self.input = told
         self.size = told.size
         self.written = 0
@@ -57,21 +57,21 @@ class File:
         self.holders = [place.holder for place in told.places]
 
     def leave_queue(self) -> None:
-        """Is no longer among the files that its holder will be asked for."""
+        """Removes the file from its holder's queue."""
         if self.holder is not None:
             self.holder.waiting.pop(self, None)
 
 
 class Request:
-    """A request whose answer is not over.
+    """A request that is not fully answered.
 
     Attributes:
-        files: those still to come.
-        left: how many bytes of files may still come.
-        rivals: the connections on which the same is asked for, from the first one on. Requests that compete share this
-            list. One is left when an answer has begun.
-        since_ns: when the first of these requests was sent; None: behind another one, so its time says nothing.
-        has_begun: whether something of the answer has come.
+        files: the files still to arrive.
+        left: how many more bytes the answer may carry.
+        rivals: the connections that carry this request and its hedges, the original first. Competing requests share the
+            list. Only the winner remains once an answer has begun.
+        since_ns: when the original request was sent, or None if it was pipelined, which makes its latency meaningless.
+        has_begun: whether the answer has begun.
     """
 
     def __init__(self, files: Iterable[File], bytes_max: int, rivals: list[Connection], since_ns: int | None) -> None:
@@ -82,7 +82,7 @@ class Request:
         self.has_begun = False
 
     def leave(self, connection: Connection) -> list[File]:
-        """Notes that a connection will not bring the files; returns them if nobody else is asked for them."""
+        """Removes a connection from the request's rivals. Returns the files to reassign if it was the last."""
         self.rivals.remove(connection)
         for file in self.files if self.rivals else ():
             file.connection = self.rivals[0]
@@ -93,12 +93,12 @@ class Connection:
     """A connection to a holder.
 
     Attributes:
-        rests: files of which a part was asked for here. The rest is asked for here, too, so that bytes come in order.
-        begun_ns: when it was dialled.
-        deadline_ns: until when something has to happen.
-        due_ns: since when the answer is expected that is due.
-        late_ns: when another holder is asked for what is expected here.
-        is_late: whether what is expected here should have come.
+        rests: partly requested files. Their remainder is requested on this connection, so that bytes arrive in order.
+        begun_ns: when connecting started.
+        deadline_ns: when it times out unless there is activity.
+        due_ns: when the wait for the current answer started.
+        late_ns: when to hedge the current request.
+        is_late: whether the connection or the current answer is overdue.
     """
 
     def __init__(self, number: int, holder: Holder, begun_ns: int, deadline_ns: int) -> None:
@@ -114,18 +114,18 @@ class Connection:
         self.rests: deque[File] = deque()
 
     def be_in_time(self) -> None:
-        """Expects nothing that could be late."""
+        """Cancels the hedge timer and clears ``is_late``."""
         self.late_ns = NEVER
         self.is_late = False
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing is expected."""
+        """Whether it is open and has no pending request."""
         return self.is_open and not self.requests
 
     @property
     def is_ready(self) -> bool:
-        """Whether the next request may be sent: when the answer of the last one begins, so one waits at most."""
+        """Whether another request may be sent. The previous answer must have begun, so at most one request queues."""
         return self.is_open and (not self.requests or self.requests[-1].has_begun)
 
 
@@ -133,18 +133,18 @@ class Holder:
     """A worker that holds files.
 
     Attributes:
-        waiting: files that it will be asked for, in this order.
-        dials: how often a connection was tried; chooses the address.
-        failures: tries that ended with nothing, since something came from it.
-        is_given_up: whether they were too many; until new files are expected from it.
-        resumes_ns: until then it is neither asked nor dialled.
+        waiting: the files to request from it, in order.
+        dials: the number of failed tries, which selects the next address.
+        failures: consecutive failed tries since it last sent data.
+        is_given_up: whether it has failed too often. Reset when it is named as a holder again.
+        resumes_ns: the end of its pause, during which it gets no requests or connections.
         since_ns: when its turn began.
-        has_given: whether something came from it in this turn.
-        busy_since_ns: since when it has said nothing but that it is busy.
-        late_elsewhere: connections to others, with requests that this holder could answer.
-        late: how many of its last answers were late.
-        avoided_ns: until then, others are asked for what they have, too.
-        is_narrow: whether it has answered a greeting and given nothing after that. Then large packets may get lost.
+        has_given: whether it has sent data in this turn.
+        busy_since_ns: since when all its answers have been BUSY.
+        late_elsewhere: connections to other holders, with late requests that this holder could hedge.
+        late: the number of consecutive late answers.
+        avoided_ns: until this time, other holders are preferred for replicated files.
+        is_narrow: whether it fell silent after a greeting, which suggests that large packets are dropped.
     """
 
     def __init__(self, name: str) -> None:
@@ -166,34 +166,34 @@ class Holder:
 
     @property
     def is_wanted(self) -> bool:
-        """Whether there is something to ask for."""
+        """Whether there are files or hedges to request from it."""
         return bool(self.waiting or self.late_elsewhere)
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing is expected on any of its connections."""
+        """Whether all its connections are idle."""
         return all(connection.is_idle for connection in self.connections)
 
     def rank(self, now_ns: int) -> tuple[int, int, bool]:
-        """Returns what is less for a holder that is asked before others which have the same file."""
+        """Returns the sort key for choosing among a file's holders: fewest failures, then not late, then free."""
         is_late = any(connection.is_late for connection in self.connections)
         is_free = not self.waiting and any(connection.is_open for connection in self.connections)
         return self.failures, is_late + (self.avoided_ns > now_ns), not is_free
 
     def learn(self, addresses: tuple[str, ...]) -> None:
-        """Takes where the holder is. Whoever tells that has heard of it since it was given up."""
+        """Updates the holder's addresses, and revives it if it was given up, since this information is newer."""
         self.addresses = addresses
         if self.is_given_up:
             self.revive(0)
 
     def revive(self, failures: int) -> None:
-        """Is given up no more, and counts as one that has failed so often in a row."""
+        """Makes the holder available again, with the given count of consecutive failures."""
         self.is_given_up = False
         self.failures = failures
         self.busy_since_ns = None
 
     def thank(self) -> None:
-        """Notes that something has come."""
+        """Records that the holder has responded, which resets its failure count."""
         self.failures = 0
         self.busy_since_ns = None
         self.has_given = True

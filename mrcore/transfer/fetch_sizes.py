@@ -1,10 +1,10 @@
 """Decides how large requests are: which files each of them names, and how many bytes its answer may have.
 
-- **In flight** are at most 48 MiB: bytes that were asked for and are not written yet. Each request may have an eighth
-  of what is free. So requests are large while there are few, and a holder that stalls never has all (Choudhury and
-  Hahne, "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998).
-- **Requests** name as many files as probably fit, by the mean size so far. All of them are at the same holders, so that
-  another one can be asked for the same.
+- At most 48 MiB are **in flight**: requested but not yet written. Each request may use an eighth of the free budget. So
+  requests are large while there are few, and a stalled holder never holds the whole budget (Choudhury and Hahne,
+  "Dynamic Queue Length Thresholds for Shared-Memory Packet Switches", 1998).
+- A **request** names as many files as are likely to fit, judging by the mean size so far. They all have the same
+  holders, so that the request can be hedged as a whole.
 
 :mod:`mrcore.transfer.fetch_asking` sends them.
 """
@@ -18,25 +18,25 @@ if TYPE_CHECKING:
     from mrcore.transfer.fetch_ledger import Connection, File
 
 IN_FLIGHT_MAX = 48 << 20
-SHARE = 8  # a request may have this part of the bytes that are free
+SHARE = 8  # a request may use 1/SHARE of the free budget
 
 
 class RequestSizes:
-    """See the module.
+    """Divides the budget of in-flight bytes among requests, and chooses their files.
 
     Args:
-        in_flight_max: bytes, 1024 or more.
+        in_flight_max: the budget in bytes, at least 1024.
     """
 
     def __init__(self, in_flight_max: int) -> None:
         assert in_flight_max >= 1024
         self._free = in_flight_max
-        # files whose size was told, and these sizes
+        # The count and total size of the files whose size is known.
         self._begun = 0
         self._begun_bytes = 0
 
     def learn(self, size: int) -> None:
-        """Takes note of the size of a file."""
+        """Adds a file's size to the running mean."""
         self._begun = self._begun + 1
         self._begun_bytes = self._begun_bytes + size
 
@@ -45,17 +45,21 @@ class RequestSizes:
         return max(1, self._free // SHARE)
 
     def take(self) -> int:
-        """Returns how many bytes of files the answer to a request may have that is sent now."""
+        """Reserves and returns the byte limit for the next request."""
         size = self._next_bytes
         self._free -= size
         return size
 
     def give(self, size: int) -> None:
-        """Takes back bytes that have come, or will not come any more."""
+        """Returns bytes to the budget, because they have arrived or never will."""
         self._free += size
 
     def choose(self, connection: Connection) -> list[File]:
-        """Returns the files for a request: a rest or whatever waits, and files behind it that may fit, too."""
+        """Returns the files for a connection's next request.
+
+        The first is a partly requested file if there is one, otherwise the holder's next waiting file. Further waiting
+        files with the same holders and portion are added while they are likely to fit.
+        """
         waiting = connection.holder.waiting
         bytes_max = self._next_bytes
         first = connection.rests.popleft() if connection.rests else next(iter(waiting), None)

@@ -1,4 +1,4 @@
-"""Messages by which a driver sees who is in a cluster and what is done there: ``mrcore cluster show``."""
+"""Messages with which a driver queries the workers and jobs of a cluster: ``mrcore cluster show``."""
 
 from __future__ import annotations
 
@@ -18,58 +18,58 @@ class AskView(msgspec.Struct, frozen=True, array_like=True, tag="ask_view"):
 
 
 class SeenWorker(msgspec.Struct, frozen=True, array_like=True):
-    """A worker that has registered, and is not forgotten yet."""
+    """A registered worker that the coordinator still tracks."""
 
     name: Name
     host: HostName
-    state: Text  # one of the scheduler's: docs/internals/states/worker.md; or "evicted"
+    state: Text  # a scheduler state (docs/internals/states/worker.md), or "evicted"
     slots: Count
-    busy: Count  # slots that attempts hold
+    busy: Count  # slots in use
     memory_bytes: Bytes
     build: Text
-    addresses: Addresses = ()  # of its data port; empty: it has no connection
-    clock_ahead_ms: int | None = None  # of the coordinator's; below zero: behind; None: not known
-    disk: tuple[Bytes, Bytes] | None = None  # as in its last heartbeat; None: it has not said, or before 2.2
+    addresses: Addresses = ()  # its data port; empty if it is not connected
+    clock_ahead_ms: int | None = None  # relative to the coordinator's clock; None if unknown
+    disk: tuple[Bytes, Bytes] | None = None  # from its last heartbeat; None if not reported, or before 2.2
 
 
 class SeenJob(msgspec.Struct, frozen=True, array_like=True):
-    """A job of a driver that has not ended."""
+    """An unfinished job."""
 
     name: Name
-    driver: Text  # "here", "away", or "detached": the job waits for one
-    tasks: Count  # of the steps that were submitted
+    driver: Text  # "here", "away", or "detached": the job waits for a driver
+    tasks: Count  # in all submitted steps
     done: Count
     running: Count  # attempts
-    clock_ahead_ms: int | None = None  # the driver's, as of a worker
-    waits: Text = ""  # why no worker can run its tasks; empty: one can, or before 2.2
+    clock_ahead_ms: int | None = None  # the driver's clock, relative to the coordinator's
+    waits: Text = ""  # why no worker can run its tasks; empty if a worker can, or before 2.2
 
 
 class SeenCoordinator(msgspec.Struct, frozen=True, array_like=True):
-    """One of several coordinators."""
+    """A coordinator replica."""
 
     address: Text
     leads: bool
-    behind: Count | None  # entries of the log that it does not have yet; None: it does not answer
+    behind: Count | None  # log entries that it lacks; None if it does not respond
 
 
 class SeenLog(msgspec.Struct, frozen=True, array_like=True):
-    """The log that several coordinators have."""
+    """The coordinators' replicated log."""
 
     term: Count
-    final: Count  # entries
+    final: Count  # committed entries
     coordinators: Annotated[tuple[SeenCoordinator, ...], msgspec.Meta(max_length=64)]
     has_views: bool = False  # the term is what PBFT calls a view
 
 
 class SeenEviction(msgspec.Struct, frozen=True, array_like=True):
-    """A worker that gets no attempts any more, because it gave another result than others."""
+    """A worker that gets no more attempts, because its result differed from that of other workers."""
 
     worker: Name
     evidence: Text  # both results
 
 
 class SeenRefusal(msgspec.Struct, frozen=True, array_like=True):
-    """A worker that has lately tried to register, and was refused."""
+    """A worker whose registration was recently refused."""
 
     worker: Name
     reason: Text
@@ -80,7 +80,7 @@ class View(msgspec.Struct, frozen=True, array_like=True, tag="view"):
 
     workers: Annotated[tuple[SeenWorker, ...], msgspec.Meta(max_length=_MANY)]
     jobs: Annotated[tuple[SeenJob, ...], msgspec.Meta(max_length=_MANY)]
-    log: SeenLog | None = None  # None: the coordinator is alone
+    log: SeenLog | None = None  # None with a single coordinator
     evictions: Annotated[tuple[SeenEviction, ...], msgspec.Meta(max_length=_MANY)] = ()
     metrics: Annotated[str, msgspec.Meta(max_length=_MANY)] = ""  # for Prometheus; empty: not wanted, or before 2.2
     refusals: Annotated[tuple[SeenRefusal, ...], msgspec.Meta(max_length=_MANY)] = ()
