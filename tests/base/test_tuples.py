@@ -66,7 +66,7 @@ def test_mistakes_are_errors():
         Ours(1)._replace(y=2)
     with pytest.raises(AttributeError):
         Ours(1).x = 2
-    with pytest.raises(TypeError, match="a required field behind an optional one"):
+    with pytest.raises(TypeError, match="a required field after an optional one"):
 
         class Wrong(tuples.NamedTuple):
             x: int = 0

@@ -226,7 +226,7 @@ def test_history_is_listed_shown_and_traced_and_takes_new_jobs(release, shell):
 
 REUSED = "its finished tasks are reused"
 SOME = "reused in 1 of 3 stages"
-NONE = "all of it runs again"
+NONE = "the whole job runs again"
 RESUMED = {
     ("0.9.0", "in-map"): (REUSED, 5),
     ("0.9.0", "in-reduce"): (REUSED, 2),

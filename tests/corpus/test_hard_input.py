@@ -26,7 +26,7 @@ pytestmark = pytest.mark.usefixtures("here")
         ("quality --by sorce a", 3, "no document has the column 'sorce'"),
         ("dedup --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
         ("decontaminate --against empty.jsonl a", 3, "no document has a text: empty.jsonl"),
-        ("decontaminate --against b a", 3, "no example has 8 words"),
+        ("decontaminate --against b a", 3, "no reference example has 8 words"),
         ("decontaminate --against b --against-field text,answer a", 3, "--against-field"),
         ("dedup --mark id a", 3, "column 'id' exists already"),
         ("dedup a b", 4, "both be written to 0000.jsonl"),
@@ -99,7 +99,7 @@ def test_template_pages_stay_unless_components_are_asked_for(shell):
     chance = random.Random(1)
     write_corpus("in", [template + "".join([f" w{chance.getrandbits(40)}" for _ in range(100)]) for _ in range(5000)])
     assert b" 0 of 5,000" in shell.run("dedup", "--near", "-o", "out", "in").err
-    assert b"one component has" in shell.run("dedup", "--near", "--clusters", "components", "-o", "all", "in").err
+    assert b"one cluster of" in shell.run("dedup", "--near", "--clusters", "components", "-o", "all", "in").err
     assert report("all")["components"]["largest"] > 1000
 
 

@@ -78,4 +78,4 @@ def test_of_very_many_fields_only_adjacent_ones_are_joined(shell, capsys):
     docs = mr.read_jsonl(write_corpus("in", texts))
     for method in docs.decontaminate, docs.dedup:
         assert [row["id"] for row in method(against="e.jsonl", against_field=[*example]).collect(mr.Inline())] == [1]
-        assert "only adjacent ones are joined" in capsys.readouterr().err
+        assert "only adjacent fields are joined" in capsys.readouterr().err

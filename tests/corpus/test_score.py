@@ -119,7 +119,7 @@ def test_an_annotation_gives_the_column_its_type():
     assert pq.read_table("out.parquet")["score"].to_pylist() == [None, 1.0, 2.0]
     with pytest.raises(mr.UsageError, match=r"annotate it with -> list\[float\]"):
         docs.score(lengths).sort("score")
-    with pytest.raises(mr.UserCodeError, match="as its annotation says"):
+    with pytest.raises(mr.UserCodeError, match="return annotation says"):
         docs.score(liar).collect(INLINE)
 
 

@@ -200,7 +200,7 @@ def test_a_class_gets_the_pairs_of_the_one_before_it_with_their_types(tmp_path):
     lines = mr.read_text(tmp_path / "in.txt")
     for given in (lines, lines.filter(bool)):
         assert given.map_reduce(count).map_reduce(invert).collect(INLINE) == [(1, ["c"]), (2, ["b", "é"])]
-    with pytest.raises(mr.UsageError, match="which a stream never has"):
+    with pytest.raises(mr.UsageError, match="a stream is unbounded"):
         mr.read_text(tmp_path / "in.txt", follow=True).map_reduce(count)
 
 

@@ -219,7 +219,7 @@ def test_views_find_keys_by_any_equal_form(tmp_path):
     for view in mr.serve(tmp_path / "view"), stream.view:
         assert [view[None, None], view[NOON.astimezone(ZONES[2]), None], view[NOON, 1.0]] == [0, 1, 2]
     assert mr.serve(tmp_path / "view")[NOON, 1] == 2
-    with pytest.raises(mr.UsageError, match=r"cannot have a Decimal in its keys: .* write str\(x\)"):
+    with pytest.raises(mr.UsageError, match=r"cannot have a Decimal in its keys: .* with str\(x\)"):
         mr.from_items([Decimal("1.5")]).count().write_view(tmp_path / "other", executor=INLINE)
 
 

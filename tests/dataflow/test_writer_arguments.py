@@ -31,7 +31,7 @@ def test_counts_are_partitioned_as_rows(rows, tmp_path):
 @pytest.mark.parametrize(
     ("code", "said"),
     [
-        ('rows.write_csv("out", separator=";")', "write_tsv() tabs"),
+        ('rows.write_csv("out", separator=";")', "write_tsv() writes tabs"),
         ('rows.write_jsonl("out", overwrit=True, run=False)', "did you mean 'overwrite'"),
         ('rows.write_parquet("out", compression="zstd")', "leave it out"),
         ('rows.write_ipc("out", foo=1)', "write_ipc() has no argument 'foo'"),

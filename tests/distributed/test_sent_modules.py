@@ -69,8 +69,8 @@ def test_other_folders_are_made_from_what_the_driver_has_sent(project, tmp_path)
 
 def test_a_module_stays_in_its_folder(tmp_path):
     module = SentModule(b"/nowhere", b"../../other.py", "0" * 64, 5)
-    with pytest.raises(ProtocolError, match="outside of its folder"):
+    with pytest.raises(ProtocolError, match="outside of its directory"):
         place_modules(os.fsencode(tmp_path), [b"/nowhere"], [module], lambda name: b"")
-    with pytest.raises(ProtocolError, match="outside of their folder"):
+    with pytest.raises(ProtocolError, match="outside of the module directory"):
         module = SentModule(b"/../nowhere", b"other.py", "0" * 64, 5)
         place_modules(os.fsencode(tmp_path), [b"/../nowhere"], [module], lambda name: b"")

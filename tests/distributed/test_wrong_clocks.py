@@ -42,8 +42,8 @@ def test_workers_and_drivers_with_wrong_clocks_are_named_and_heard(cluster, shel
             assert worker.next() == wire.Heard(generation, number)
     driver = RawPeer(cluster, Role.DRIVER, "driver", clock(HOUR_NS))
     driver.say(told.OpenJob("j1", ""), *[told.EndStep("j1-p0")] * 3)
-    wait_for(lambda: any("the driver of j1 is 3,600.0 s ahead of ours" in note for note in cluster.notes))
-    assert [note.partition(" of ours")[0] for note in cluster.notes if "the clock of worker" in note] == [
+    wait_for(lambda: any("the driver of j1 is 3,600.0 s ahead" in note for note in cluster.notes))
+    assert [note.partition(", compared")[0] for note in cluster.notes if "the clock of worker" in note] == [
         "the clock of worker fast is 3,600.0 s ahead",
         "the clock of worker slow is 3,600.0 s behind",
     ]
@@ -66,7 +66,7 @@ def test_a_worker_says_once_that_the_clock_of_its_coordinator_differs(cluster):
     link = worker._link
     wait_for(lambda: link._is_registered)
     worker._pool.loop.soon(lambda: setattr(link._offset, "ahead_ms", 9_000))
-    wait_for(lambda: any("the clock of the coordinator is 9.0 s ahead of ours" in note for note in cluster.notes))
+    wait_for(lambda: any("the clock of the coordinator is 9.0 s ahead" in note for note in cluster.notes))
 
 
 def test_a_wrong_clock_is_named_again_when_it_was_right_in_between_or_after_an_hour():

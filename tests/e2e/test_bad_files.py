@@ -82,7 +82,7 @@ def test_a_line_of_100_mb(shell, kind):
     shell.write(f"x.{kind}", start + b"x" * 100_000_000 + end)
     what = ("aggregate", "--by", "k", "--agg", "count", "-j", "0", f"x.{kind}")
     assert shell.run(*what, "--memory", "520MiB").out == b"k,count\n1,2\n2,1\n"
-    assert shell.run(*what, "--memory", "64MiB").failed(5, f"bytes or more: x.{kind}, byte 8: ", "raise --memory")
+    assert shell.run(*what, "--memory", "64MiB").failed(5, f"is too large: x.{kind}, byte 8: ", "raise --memory")
 
 
 @pytest.mark.slow

@@ -107,7 +107,7 @@ class TestMemory:
                 done = shell.run(verb, *options, "-j", "0", "--memory", memory, "-" if piped else "x", **paths)
                 if done.status:
                     name = "-" if piped else "x"
-                    assert done.failed(5, "a token of ", f" bytes or more: {name}, byte 6: ", "raise --memory")
+                    assert done.failed(5, "a token of ", f" is too large: {name}, byte 6: ", "raise --memory")
                     assert size * (12 if verb == "index" else 5) >= int(memory[:-3]) * MIB - 2 * MIB
                 elif verb == "distinct":
                     assert done.out == b"4\n"

@@ -240,7 +240,7 @@ def test_the_fallbacks_lock_copy_and_connect(limited, tmp_path):
 def test_doctor_names_the_fallbacks(limited, tmp_path):
     _, warnings = check_folder(os.fsencode(tmp_path))
     lacking = [warning.partition(":")[0] for warning in warnings if warning.startswith("no ")]
-    assert lacking == ["no mmap", "no hard links", "no fsync of folders", "no Unix sockets"]
+    assert lacking == ["no mmap", "no hard links", "no fsync of directories", "no Unix sockets"]
     assert os.listdir(tmp_path) == []
 
 

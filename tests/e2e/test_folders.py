@@ -134,7 +134,7 @@ def test_what_is_refused(shell, monkeypatch):
     read = mr.read_csv("x.csv")
     what = ("convert", "-o", "out", "--partition-by")
     assert shell.run(*what, "w", "x.csv").failed(2, "no column 'w': the columns are k, v")
-    assert shell.run(*what, "k", "--partition-by", "v", "x.csv").failed(2, "leave one for the files")
+    assert shell.run(*what, "k", "--partition-by", "v", "x.csv").failed(2, "at least one other column")
     assert shell.run("convert", "--partition-by", "k", "x.csv").failed(2, "--partition-by requires an output dir")
     with pytest.raises(mr.UsageError, match="partition_by cannot be combined with single=True"):
         read.write_csv("out", partition_by="k", single=True)

@@ -294,7 +294,7 @@ def test_numbers_with_gaps(key, capfd):
     v = mr.col(key)
     found = read.agg(a=mr.min(key), b=mr.max(key), s=mr.sum(key), n=mr.count(key), d=mr.distinct(key)).collect(HERE)
     assert found == [{"a": 9, "b": 100, "s": 134, "n": 3, "d": 3}]
-    assert "'NA' (and '', 'n/a') as a missing value: --null=NA" in capfd.readouterr().err
+    assert "'NA' (and '', 'n/a') is treated as a missing value: write --null=NA" in capfd.readouterr().err
     for rows, wanted in (
         (read.where(v > 10), [100, 25]),
         (read.where(v != "NA"), [9, 100, "", 25, "n/a"]),

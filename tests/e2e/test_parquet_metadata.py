@@ -51,7 +51,7 @@ def test_an_index_without_a_name_gets_a_note_unless_it_counts_from_zero(is_nativ
 def test_periods_of_pandas_get_a_note(capsys):
     write({"month": [600]}, {"pandas": json.dumps({"index_columns": [], "columns": [{"numpy_type": "period[M]"}]})})
     assert values(mr.read_parquet("a.parquet"), "month") == [600]
-    assert "periods of pandas" in capsys.readouterr().err
+    assert "pandas periods" in capsys.readouterr().err
 
 
 @READERS

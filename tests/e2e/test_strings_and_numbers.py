@@ -242,7 +242,7 @@ def test_types_of_polars_are_known_by_their_names():
         (lambda: col("n").str.head(1), r"not defined for int: convert it with cast\(str\)"),
         (lambda: col("s").sqrt(), r"not defined for string: convert it with cast\(float\)"),
         (lambda: col("s").cast(bool), "compare it with a text"),
-        (lambda: col("s").str.slice(0, -1), r"str.head\(-1\) drops the end"),
+        (lambda: col("s").str.slice(0, -1), r"str.head\(-1\) to drop"),
         (lambda: col("s").str.zfill(col("n")), "must be an int from 0 to 4096"),
         (lambda: col("s").str.pad_end(3, "ab"), "write one character"),
         (lambda: col("s").str.strip_chars(["a"]), "as one str"),

@@ -200,7 +200,7 @@ def test_a_list_that_is_too_long_says_so(shell):
     shell.write("x.csv", b"k,v\n" + b"1,a text of some length\n" * 60_000)
     job = ("aggregate", "--by", "k", "--agg", "collect:v", "-j", "0", "x.csv")
     refused = shell.run(*job, "--memory", "9MiB")
-    assert refused.failed(5, "exceed 943,", "in one row: collect_v: a task needs 10 times as much memory: raise")
+    assert refused.failed(5, "exceed 943,", "in one row: collect_v: a task needs 10 times the size")
     assert len(shell.run(*job).out) > 60_000 * 20
 
 
@@ -210,9 +210,9 @@ def test_a_list_that_is_too_long_says_so(shell):
         ("quantile:v", "quantile needs a column and a fraction: write quantile:COLUMN:0.95"),
         ("approx_quantile:v", "approx_quantile needs a column and a fraction: write approx_quantile:COLUMN:0.95"),
         ("approx_quantile:k:0.5", "approx_quantile needs a numeric column, but"),
-        ("quantile:v:95", "Quantile at 95.0: write a number from 0 to 1, such as 0.95"),
+        ("quantile:v:95", "invalid quantile 95.0: write a number from 0 to 1, such as 0.95"),
         ("top:v:x", "top needs a column and a count: write top:COLUMN:20"),
-        ("top:v:0", "TopK with k=0: use 1 or more"),
+        ("top:v:0", "1 or more, got k=0"),
         ("corr:v", "corr needs a column and a second column: write corr:COLUMN:COLUMN"),
         ("corr:v:w", "no column 'w': the columns are k, v"),
         ("median", "needs a column: write median:COLUMN"),

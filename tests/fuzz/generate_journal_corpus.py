@@ -163,13 +163,13 @@ def damaged() -> dict[str, tuple[bytes, str]]:
         ),
         "wrong-sequence": (lie(Batch((b"a",), {"sequence": 7})), "starts with record 7, expected 1"),
         "wrong-offset": (lie(Batch((b"a",), {"offset": 7})), "no valid batch starts here, and a later batch"),
-        "too-few-records": (lie(Batch((b"a",), {"records": 0})), "the records of a batch do not fill it"),
-        "too-many-records": (lie(Batch((b"a",), {"records": U64})), "the records of a batch do not fill it"),
-        "record-beyond-batch": (lie(Batch((b"a",), body=b"\2\0\0\0a")), "the records of a batch do not fill it"),
-        "record-beyond-all": (lie(Batch((b"a",), body=b"\xff\xff\xff\xffa")), "the records of a batch do not fill it"),
-        "length-cut": (lie(Batch((b"a",), body=record(b"a") + b"\0\0")), "the records of a batch do not fill it"),
+        "too-few-records": (lie(Batch((b"a",), {"records": 0})), "the records of a batch do not match"),
+        "too-many-records": (lie(Batch((b"a",), {"records": U64})), "the records of a batch do not match"),
+        "record-beyond-batch": (lie(Batch((b"a",), body=b"\2\0\0\0a")), "the records of a batch do not match"),
+        "record-beyond-all": (lie(Batch((b"a",), body=b"\xff\xff\xff\xffa")), "the records of a batch do not match"),
+        "length-cut": (lie(Batch((b"a",), body=record(b"a") + b"\0\0")), "the records of a batch do not match"),
         "size-beyond-all": (lie(Batch((b"a",), {"size": U64})), "the file ends inside a batch, and a later batch"),
-        "two-snapshots": (Journal((THREE,)).encode(), "the first batch holds more than a snapshot"),
+        "two-snapshots": (Journal((THREE,)).encode(), "only the snapshot"),
     }
 
 

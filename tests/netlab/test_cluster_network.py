@@ -166,7 +166,7 @@ def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cl
     apart.kill_all()
     shutil.rmtree(apart.disk / "work")  # with another name, as one that has never been reached
     cluster.restart(apart)
-    what = f"nobody can fetch from this worker: {apart.address}:7462: "
+    what = f"this worker's data port is unreachable: {apart.address}:7462: "
     until(lambda: what in cluster.log(apart))
     assert cluster.check(cluster.start(*COUNT_WORDS)) == (0, 0, 0)
     assert {one["worker"].partition("-")[0] for one in cluster.last["workers"]} == {"w2", "w3"}

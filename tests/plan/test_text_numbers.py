@@ -77,7 +77,7 @@ def test_keys_that_may_merge_with_those_of_another_file_are_told(read, capsys):
     other = read("v\n3.10\n", "b.csv")
     one.union(other).group_by("v").agg()
     one.join(other, on="v")
-    assert capsys.readouterr().err.count("3.10 equals its other spellings") == 2
+    assert capsys.readouterr().err.count("3.10 and other spellings") == 2
 
 
 def test_gaps_in_json(tmp_path):
@@ -150,7 +150,7 @@ def test_digits_lost_behind_the_sample_are_told(read, capsys):
     read(f"k,v\n{FILL}a,1.50\n").group_by("v").agg(n=mr.count()).collect(INLINE)
     assert "'1.50' in column v" in capsys.readouterr().err
     read(f"k,v\na,3.10\n{FILL}a,3.1\n").group_by("v").agg(n=mr.count())
-    assert "3.10 equals its other spellings" in capsys.readouterr().err
+    assert "3.10 and other spellings" in capsys.readouterr().err
 
 
 def test_an_empty_column_fits_any_type(read):

@@ -102,10 +102,10 @@ def test_an_open_order_is_asked_for(read):
     with pytest.raises(mr.UsageError, match=r"'03/02/2026'.*%d/%m/%Y.*%m/%d/%Y") as error:
         read(values, types={"day": "date"})
     assert column(read(values, types=advised(error, "types"))) == [FEBRUARY] * 2
-    with pytest.raises(mr.UsageError, match="whose order is ambiguous") as error:
+    with pytest.raises(mr.UsageError, match="order is ambiguous") as error:
         read(values).with_time("day")
     assert by_day(read(values), format=advised(error, "format", 1)) == {datetime.date(2026, 3, 2): 2}
-    with pytest.raises(mr.UsageError, match="whose order is ambiguous") as error:
+    with pytest.raises(mr.UsageError, match="order is ambiguous") as error:
         read(values).select(year=col("day").year())
     assert column(read(values).select(day=col("day").date(format=advised(error, "format")))) == [FEBRUARY] * 2
 
@@ -161,7 +161,7 @@ def test_dates_of_an_open_order_are_compared_as_text_with_a_note(read, capsys):
 def test_dates_among_other_text_are_compared_as_text_with_a_note(read, capsys):
     values = ["pending", "25/12/2025", "03/02/2026"]
     assert column(read(values).agg(day=mr.min("day"))) == ["03/02/2026"]
-    assert "compared as text: it also has 'pending': mark that as missing with --null" in capsys.readouterr().err
+    assert "as text: the column also has 'pending': mark that value as missing with --null" in capsys.readouterr().err
     assert column(read(values, nulls=["pending"]).agg(day=mr.min("day"))) == [CHRISTMAS]
 
 
@@ -174,7 +174,7 @@ def test_times_of_several_offsets_are_in_the_order_of_time_and_keep_their_text(r
 
 def test_a_time_without_an_offset_is_in_utc_and_a_note_says_so(read, capsys):
     assert read(["2026-03-02T00:30:00+01:00"]).where(col("day") >= "2026-03-02").size(HERE) == 0
-    assert "a time without one counts as UTC" in capsys.readouterr().err
+    assert "has no offset and counts as UTC" in capsys.readouterr().err
 
 
 def test_a_comparison_parses_values_after_the_sample(read, tier):

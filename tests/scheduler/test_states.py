@@ -37,9 +37,9 @@ def test_what_a_table_does_not_know_is_a_defect_and_says_so():
 @pytest.mark.parametrize(
     "rows, why",
     [
-        ([*DOOR, Row("open", "pushed", "shut", "")], "begin alike"),
+        ([*DOOR, Row("open", "pushed", "shut", "")], "have the same state and event"),
         ([*DOOR, Row("gone", "pushed", "shut", "")], "leaves its final state"),
-        ([*DOOR, Row("ajar", "pushed", "open", "")], "never ajar"),
+        ([*DOOR, Row("ajar", "pushed", "open", "")], "ajar of a door is unreachable"),
     ],
 )
 def test_a_table_that_makes_no_sense(rows, why):

@@ -16,12 +16,12 @@ NEED = "mrcore 0.6.0, Python 3.11, x86_64"
         ({}, "there is no worker"),
         (
             {"a": {"build": "mrcore 0.5.0, Python 3.11, x86_64"}, "b": {"build": "mrcore 0.6.0, Python 3.12, x86_64"}},
-            f"no worker has its build, {NEED}: b has mrcore 0.6.0, Python 3.12, x86_64",
+            f"no worker has the mrcore build that the job needs, {NEED}: b has mrcore 0.6.0, Python 3.12, x86_64",
         ),
-        ({"a": {}}, f"no worker has its build, {NEED}: a has not reported a build"),
+        ({"a": {}}, f"no worker has the mrcore build that the job needs, {NEED}: a has not reported a build"),
         (
             {"a": {"build": NEED, "memory_bytes": 10 * MIB}, "b": {"build": NEED, "memory_bytes": 12 * MIB}, "c": {}},
-            "no worker has enough memory: a task needs 20 MiB, and b has 12",
+            "no worker has enough memory: a task needs 20 MiB, and b has 12 MiB",
         ),
         (
             {"a": {"build": NEED, "cpu_milli": 1500}, "b": {"build": NEED, "memory_bytes": 1}},

@@ -161,7 +161,7 @@ def test_refusals_are_one_line(shell, server):
     assert shell.run("wordcount", f"{server.url}/in/a.txt/b").failed(3, "no such object")
     for output, said in {
         f"{server.endpoint}/out/": "Permission denied",
-        f"{server.url}/a:b/": "no : in names",
+        f"{server.url}/a:b/": "':' in names",
         f"{server.url}/in/a.txt/out/": "in/a.txt is a file",
     }.items():
         assert shell.run("wordcount", shell.write("a.txt", b"a"), "-o", output).failed(4, output, said)

@@ -411,7 +411,7 @@ def test_the_settings_of_transactions_cannot_be_changed(numbers):
         ({"delivery": "exactly_once"}, "of a batch job is at-least-once"),
         ({"delete": mr.col("n") > 0}, "needs key="),
         ({"timestamp": "user"}, "has the type string"),
-        ({"headers": "n"}, "put it in a list"),
+        ({"headers": "n"}, "put its name in a list"),
         ({"headers": {"source": "shop"}}, "no column 'shop'.*mr.lit"),
         ({"name": ""}, "write a name"),
         ({"keys": "n"}, "keys"),

@@ -263,7 +263,7 @@ def test_a_key_with_two_slashes_gives_one_line(azurite, shell):
     server = azurite.fresh()
     shell.env |= server.env
     server.put("t/a//b", b"word\n")
-    assert shell.run("wordcount", f"{server.url}/t").failed(3, "unsupported key", "t/a//b", "rename it")
+    assert shell.run("wordcount", f"{server.url}/t").failed(3, "unsupported key", "t/a//b", "rename the object")
     assert shell.run("wordcount", f"{server.url}/t/a//b").failed(2, "invalid input URL", "//")
 
 

@@ -270,7 +270,7 @@ def test_rows_that_a_trigger_drops_are_noticed(database, tmp_path):
     database.run("""create table t (id int);
         create function nothing() returns trigger language plpgsql as 'begin return null; end';
         create trigger nothing before insert on t for each row execute function nothing()""")
-    with pytest.raises(mr.UsageError, match="took 0 of 2 rows"):
+    with pytest.raises(mr.UsageError, match="inserted only 0 of 2 rows"):
         parquet(tmp_path, id=[1, 2]).write_postgres(database.dsn, "t")
 
 

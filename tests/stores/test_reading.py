@@ -204,7 +204,7 @@ def test_csv_with_other_columns(twins, shell):
 
 def test_a_json_array_among_lines(twins, shell):
     twins.put(many(".json", b'{"a": 1}\n', b'[{"a": 2}, {"a": 3}]'))
-    assert twins.run(shell, "aggregate --agg sum:a -j 0 @/m").failed(3, "@/m/098.json", "name this object first")
+    assert twins.run(shell, "aggregate --agg sum:a -j 0 @/m").failed(3, "@/m/098.json", "as the first input")
     assert twins.run(shell, "aggregate --agg s=sum:a -j 0 @/m/098.json @/m").out == b"s\n104\n"
 
 

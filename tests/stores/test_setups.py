@@ -172,7 +172,7 @@ def test_an_odd_key_matters_only_if_it_is_an_input(shell, odd_key):
     with serving(Listing) as site:
         store = "--store", f"s3://bucket,anonymous,endpoint={site.url}"
         assert succeed(shell, *SUM, "s3://bucket/in/*.csv", *store).out == b"sum_n\n6\n"
-        assert shell.run("wordcount", "s3://bucket/in/", *store).failed(3, "unsupported key", "a pattern without it")
+        assert shell.run("wordcount", "s3://bucket/in/", *store).failed(3, "unsupported key", "that excludes it")
 
 
 def test_keys_may_be_named_like_errors(bucket, shell):

@@ -53,7 +53,7 @@ def test_keys_ranges_prefixes_and_tops_of_rows(cities):
         (lambda view: view.scan(limit=0), "from 1 to"),
         (lambda view: view.top(1001), "from 1 to 1,000"),
         (lambda view: view.top(1, "cty"), "did you mean 'city'"),
-        (lambda view: answer(view.now(), ViewQuestion(after="zz")), "next value of the previous response"),
+        (lambda view: answer(view.now(), ViewQuestion(after="zz")), "not a valid page cursor"),
         (lambda view: answer(view.now(), ViewQuestion([b"\xff"])), "invalid string"),
         (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "key has 3 values"),
     ],
@@ -116,7 +116,7 @@ def test_rows_that_are_no_groups_are_sorted_on_disk_and_may_not_have_a_key_twice
     with decimal.localcontext(prec=1):
         assert view[decimal.Decimal("1.5"), row["day"]] == row
     assert answer(view.now(), ViewQuestion([b"1.5", b"2098-01-31"])).rows == [{"day": "2098-01-31", "sum": "1.50"}]
-    with pytest.raises(mr.UsageError, match="60 elements with 30 keys"):
+    with pytest.raises(mr.UsageError, match="60 elements but only 30 distinct keys"):
         rows.write_view(tmp_path / "v", key="sum", executor=INLINE)
     assert view.as_of.version == 1 and not (tmp_path / "v" / "_building").exists()
 
@@ -192,7 +192,7 @@ def test_what_is_no_view(tmp_path, make, said):
         (lambda content: content["form"]["states"][2].__setitem__(1, "string"), "invalid aggregates"),
         (
             lambda content: content.update(stream={"id": "a", "folder": "b", "state": "c"}),
-            "live part of a view is missing",
+            "that its stream writes is missing",
         ),
     ],
 )

@@ -158,13 +158,13 @@ REFUSED = {
         lambda rows: by_shop(rows, m=mr.median("price")),
         lambda rows: by_shop(rows.where(mr.col("item") > 0), m=mr.median("price")),
     ),
-    r"it has groups \(shop string, m float; min of float\), and the stream groups \(.*max of float\)": (
+    r"job has groups \(shop string, m float; min of float\), but the stream has groups \(.*max of float\)": (
         lambda rows: by_shop(rows, m=mr.max("price")),
         lambda rows: by_shop(rows, m=mr.min("price")),
     ),
-    "may drop a row that it passed before": (lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None),
+    "may drop a row": (lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None),
     "changes the key": (lambda rows: by_shop(rows, n=mr.count()).with_columns(shop=mr.col("n")), None),
-    "may get a new start": (
+    "may change a session's start": (
         lambda rows: rows.with_time("ts", unit="s").window(mr.Sessions("4s"), grace="1s").agg(n=mr.count()),
         None,
     ),

@@ -164,12 +164,12 @@ def test_a_new_stream_replaces_one_that_runs_only_when_it_has_caught_up(tmp_path
         with running(shouted(log), view, tmp_path / "new", executor=mr.Local(workers=workers)) as new:
             until(lambda: served["cat"] != 500_000)
             assert served.scan() == [(b"cat", 1_000_000)] == mr.serve(view.at, new).scan()
-        with pytest.raises(mr.UsageError, match="the cut's stream was replaced by a newer one"):
+        with pytest.raises(mr.UsageError, match="was replaced by a newer one"):
             words(log, follow=True).upto(cut).write_view(view.at)
-        with pytest.raises(mr.UsageError, match="the view has another stream"):
+        with pytest.raises(mr.UsageError, match="linked to another stream"):
             mr.serve(view.at, old)
     assert files_in(view.at) == ["CURRENT", "live", "lock"]
-    with pytest.raises(mr.UsageError, match="has advanced without this stream"):
+    with pytest.raises(mr.UsageError, match="no longer uses this stream"):
         words(log, follow=True).submit(view, state=tmp_path / "old").wait()
 
 
@@ -246,10 +246,10 @@ def test_cuts_are_bounded_and_only_go_forward(tmp_path, monkeypatch):
             until(lambda: stream.view["cat"] == len(cuts) + 2)
             cuts.append(stream.cut())
         assert mr.serve(folder)["cat"] == 6 and len(mr.serve(folder).now().parts) == 2
-        with pytest.raises(mr.UsageError, match="the cut is superseded"):
+        with pytest.raises(mr.UsageError, match="is superseded"):
             program.upto(cuts[2]).write_view(folder)
         program.upto(cuts[4]).write_view(folder, executor=INLINE)
-        with pytest.raises(mr.UsageError, match="the cut is superseded"):
+        with pytest.raises(mr.UsageError, match="is superseded"):
             program.upto(cuts[3]).write_view(folder)
         assert mr.serve(folder)["cat"] == 6
 
@@ -344,7 +344,7 @@ def test_what_would_lose_a_stream_or_another_view_is_refused(tmp_path):
         past.write_view(folder, executor=INLINE)
         with pytest.raises(mr.UsageError, match="serves a view in another folder"):
             past.write_view(tmp_path / "other")
-        with pytest.raises(mr.OutputExistsError, match="has a stream, whose rows it would lose"):
+        with pytest.raises(mr.OutputExistsError, match="a stream writes to this view"):
             words(log).write_view(folder)
         with pytest.raises(mr.OutputExistsError, match="the view 'w' exists"):
             program.submit(mr.View("other", at=folder), state=tmp_path / "other state").wait()
@@ -368,5 +368,5 @@ def test_a_state_that_was_begun_without_generations_goes_on_and_says_so(tmp_path
     with running(words(log, follow=True), mr.View("w"), tmp_path / "state") as stream:
         cut = cut_all(stream, log)
         assert stream.view["cat"] == 2
-        with pytest.raises(mr.UsageError, match=r"since mrcore 0\.8: start one with a new state"):
+        with pytest.raises(mr.UsageError, match=r"mrcore 0\.8 started.*with a new state"):
             words(log, follow=True).upto(cut).write_view(tmp_path / "view")

@@ -103,7 +103,7 @@ def test_a_finished_partition_has_no_more_events():
     one.finish("a")
     with pytest.raises(AssertionError, match="a partition that is finished was advanced"):
         one.advance("a", 1)
-    with pytest.raises(ValueError, match="was found before"):
+    with pytest.raises(ValueError, match="was already added"):
         one.find("a")
 
 

@@ -330,7 +330,7 @@ def test_a_reason_that_only_a_newer_release_knows():
 
 @each("token", [b"", b"fifteen bytes.."])
 def test_a_short_token_is_refused_before_anything_is_sent(token):
-    with pytest.raises(UsageError, match=f"token of {len(token)} bytes: make one of at least 16 random bytes"):
+    with pytest.raises(UsageError, match=f"token of {len(token)} bytes is too short: use one of at least 16 random"):
         a_side(Role.WORKER, token=token)
 
 

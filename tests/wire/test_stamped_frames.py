@@ -23,7 +23,7 @@ def test_a_message_may_come_in_pieces_and_be_as_large_as_the_limit():
     frames = StampedFrames(ProcessClock(), 5)
     data = frames.encode(b"abcde") + frames.encode(b"")
     assert [bytes(one) for byte in data for one in frames.feed(bytes([byte]))] == [b"abcde", b""]
-    with pytest.raises(ProtocolError, match="14 bytes: the limit is 13"):
+    with pytest.raises(ProtocolError, match="14 bytes is too large: the limit is 13"):
         list(frames.feed(frames.encode(b"abcdef")))
 
 

@@ -78,7 +78,7 @@ def test_compressed_parts_pass_inspection_and_the_list_of_skipped_rows_follows_i
         ("convert -o old --resume", "old: choose a directory", "convert -o new --resume", "new/part-00000", CSV),
         (
             "convert -o old --partition-by k",
-            "old: Hive partitioning needs one",
+            "old: Hive partitioning needs a directory",
             "convert -o new --partition-by k",
             "new/k=a/part-00000.csv",
             b"v\n1\n",
@@ -122,7 +122,7 @@ def test_the_advice_of_an_error_works(shell, run, words, advice, followed, place
 
 
 def test_parquet_is_not_put_inside_gzip_and_the_advice_works(shell, run):
-    assert run("convert -o out.parquet.gz").failed(2, "Parquet inside gzip", "--output-compression none")
+    assert run("convert -o out.parquet.gz").failed(2, "compressed as a whole with gzip", "--output-compression none")
     assert run("convert -o out.parquet.gz --output-compression none").status == 0
     assert pq.read_table(shell.folder / "out.parquet.gz").num_rows == 2
 

@@ -41,7 +41,7 @@ def test_a_program_waits_for_workers_and_hears_of_refused_ones(cluster):
     assert executor.wait_for_workers(1) == 1
     while not cluster.server.refusals:
         executor.wait_for_workers(1)
-    with pytest.raises(mr.WorkerLostError, match=r"1 ready: the coordinator refuses .* nobody can fetch"):
+    with pytest.raises(mr.WorkerLostError, match=r"1 ready: the coordinator refuses .* data port is unreachable"):
         executor.wait_for_workers(2, timeout=0)
     with pytest.raises(UsageError, match="invalid timeout: '5s'"):
         executor.wait_for_workers(1, timeout="5s")

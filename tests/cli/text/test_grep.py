@@ -84,7 +84,7 @@ def test_unicode_needs_re2_only_where_characters_differ_from_bytes(grep, monkeyp
     monkeypatch.setattr(arrow_regex, "is_installed", lambda: False)
     write({"in": RIVERS})
     assert grep("--unicode", "-c", "река", "in")[:2] == grep("--unicode", "-ci", "^CAF*", "in")[:2] == (0, b"2\n")
-    assert b"a pattern that matches characters needs RE2" in grep("--unicode", "-i", "река", "in")[2]
+    assert b"matches Unicode characters needs RE2" in grep("--unicode", "-i", "река", "in")[2]
     assert b"the pattern is not UTF-8" in grep("--unicode", os.fsdecode(b"\xe9."), "in")[2]
 
 
@@ -172,11 +172,11 @@ def test_options_are_spelled_as_for_gnu_grep(grep, words, expected):
         ("[a-c-e] in", "invalid range"),
         ("[[.ab.]] in", "invalid collating element"),
         ("a\\ in", "trailing backslash"),
-        (r"a\{1 in", "invalid count"),
-        ("-E a{2,1} in", "invalid count"),
+        (r"a\{1 in", "invalid repetition count"),
+        ("-E a{2,1} in", "invalid repetition count"),
         (f"-E a{{{'9' * 5000}}} in", "more than 32767"),
-        (f"-E {'(' * 5000}a in", "inside each other"),
-        (f"-E a{'*' * 5000} in", "inside each other"),
+        (f"-E {'(' * 5000}a in", "nested more than"),
+        (f"-E a{'*' * 5000} in", "nested more than"),
         ("-f missing in", "cannot read: missing"),
         ("-f . in", "is a directory"),
         ("a missing", "cannot read: missing: no such file"),
@@ -366,7 +366,7 @@ def test_a_file_that_shrinks_during_the_search_is_an_error(grep, monkeypatch):
 
     write({"in": NUMBERS})
     monkeypatch.setattr(line_searcher.LineSearcher, "search", truncate_first)
-    assert grep("-c", "7", "in") == (2, b"", b"mrcore: truncated while it was read: in: search it again\n")
+    assert grep("-c", "7", "in") == (2, b"", b"mrcore: the file was truncated while it was read: in: search it again\n")
 
 
 @pytest.mark.parametrize("pack", [bytes, lambda text: gzip.compress(text, 1)], ids=["plain", "gzip"])

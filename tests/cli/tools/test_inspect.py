@@ -111,7 +111,7 @@ def test_a_damaged_run_file_is_named_with_its_byte_and_status_1(shell, name):
 def test_posting_lists_are_looked_into_when_records_are_wanted(shell):
     done = shell.run("inspect", CORPUS / "broken-posting-descends", "--records")
     assert done.status == 1
-    assert b"document ids that do not ascend" in done.err
+    assert b"document ids do not ascend" in done.err
 
 
 def test_sound_segments_are_shown_before_the_damaged_one(shell):

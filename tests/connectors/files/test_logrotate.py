@@ -291,7 +291,7 @@ def test_a_file_that_may_be_a_copy_or_new_rows_is_left_out_with_a_note(tmp_path,
     append(log, "ok\n")
     stream.restart()
     assert texts(stream) == ["ok", "ok"]
-    assert capsys.readouterr().err.count("app.log.1: the log starts with the same bytes") == 1
+    assert capsys.readouterr().err.count("app.log.1: the followed log starts with the same bytes") == 1
     stream.followed.close()
 
 

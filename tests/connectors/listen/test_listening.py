@@ -245,12 +245,12 @@ def test_an_address_or_a_spool_that_somebody_has(tmp_path):
         other.listen()
         port.bind(("127.0.0.1", 0))
         for address in (HERE, f"tcp:127.0.0.1:{port.getsockname()[1]}"):
-            with pytest.raises(MrcoreError, match=f"address in use: {address}: stop that program"):
+            with pytest.raises(MrcoreError, match=f"address in use: {address}: stop the program"):
                 start(mr.listen(address, spool="spool", schema=SCHEMA)).wait()
     stream = start(mr.listen(HERE, spool="spool", schema=SCHEMA))  # the other one has left its file
     connect(HERE).close()
     rows = mr.listen("unix:t", spool="spool", schema=SCHEMA)
-    with pytest.raises(OutputExistsError, match="spool in use by another stream"):
+    with pytest.raises(OutputExistsError, match="spool .* in use by another stream"):
         mr.submit([totals(rows).write_jsonl("out2", run=False)], state="state2").wait()
     stream.stop()
 

@@ -59,7 +59,7 @@ def test_a_head_that_was_cut_off_is_written_again(tmp_path: Path) -> None:
 def test_a_folder_of_others_and_a_damaged_file(tmp_path: Path) -> None:
     (tmp_path / "spool").mkdir()
     (tmp_path / "spool/letter").touch()
-    with pytest.raises(OutputExistsError, match=r"not a spool: .*: choose an empty or new directory"):
+    with pytest.raises(OutputExistsError, match=r"not a spool .*: choose an empty or new directory"):
         open_spool(tmp_path)
     (tmp_path / "spool/letter").unlink()
     spool = open_spool(tmp_path)

@@ -171,7 +171,7 @@ def test_skipped_messages_are_reported_with_partition_and_offset(logs, tmp_path)
 def test_a_message_that_does_not_fit_the_memory_is_named(logs):
     logs.append([{"n": 1}, {"n": 2, "text": "x" * (3 << 20)}])
     data = mr.read_source(logs, schema=N)
-    with pytest.raises(mr.BudgetError, match=r"a message of 3,145,7\d\d bytes: source://logs/0, offset 1"):
+    with pytest.raises(mr.BudgetError, match=r"a message of 3,145,7\d\d bytes is too large: source://logs/0, offset 1"):
         data.collect(mr.Inline(memory="20MiB"))
     assert data.collect(mr.Inline(memory="200MiB")) == rows(1, 3)
 
@@ -225,9 +225,9 @@ def recreate(logs):
 @pytest.mark.parametrize(
     ("change", "error"),
     [
-        (lambda logs: logs.expire(300), "expired: source://logs/0: .* from offset 170, but it has offsets 300 to 399"),
+        (lambda logs: logs.expire(300), "expired: source://logs/0: .* from offset 170, but .* has offsets 300 to 399"),
         (recreate, r"created again.* offsets 0 to 399 of source://logs/0 with ID \w+, but its ID is \w+, .* 0 to 999"),
-        (lambda logs: logs.change(lambda lines: lines[:200]), "truncated .* 0 to 399 .* but it has offsets 0 to 199"),
+        (lambda logs: logs.change(lambda lines: lines[:200]), "truncated .* 0 to 399 .* but .* has offsets 0 to 199"),
     ],
 )
 def test_messages_that_go_during_a_job_are_an_error(logs, tmp_path, change, error):
@@ -260,7 +260,7 @@ def test_a_resumed_job_keeps_its_offsets_and_its_finished_tasks(logs, tmp_path, 
 def test_a_job_is_not_resumed_on_another_log(logs, tmp_path, monkeypatch):
     data = interrupted(logs, tmp_path / "out", monkeypatch)
     recreate(logs)
-    with pytest.raises(mr.MrcoreError, match=r"source://logs/0: the ID of its log is \w+, was \w+"):
+    with pytest.raises(mr.MrcoreError, match=r"source://logs/0: the ID of its log is \w+, .* was \w+"):
         data.write_jsonl(tmp_path / "out", split=2000, resume=True, executor=ONE_WORKER)
 
 
@@ -270,7 +270,7 @@ def test_a_complete_output_is_not_taken_for_that_of_a_longer_log(logs, tmp_path)
     data.write_csv(tmp_path / "out", executor=HERE)
     assert data.write_csv(tmp_path / "out", resume=True, executor=HERE).was_complete
     logs.append(rows(2))
-    with pytest.raises(mr.MrcoreError, match="its offsets are 0 up to 7, were 0 up to 5"):
+    with pytest.raises(mr.MrcoreError, match="its offsets are 0 up to 7, but the earlier run read 0 up to 5"):
         data.write_csv(tmp_path / "out", resume=True, executor=HERE)
 
 
@@ -313,7 +313,7 @@ def test_a_job_up_to_a_cut_has_the_rows_of_a_stream_that_began_late_and_was_rest
     logs.append(rows(3), "1")
     assert data.upto(cut).collect(HERE) == got.rows == rows(5, 9) + rows(10, 15)
     logs.expire(7)
-    with pytest.raises(mr.InputError, match=r"expired: .* from offset 5, but it has offsets 7 to 19"):
+    with pytest.raises(mr.InputError, match=r"expired: .* from offset 5, but .* has offsets 7 to 19"):
         data.upto(cut).collect(HERE)
     (tmp_path / "a.csv").write_text("n\n1\n")
     with pytest.raises(mr.UsageError, match="does not follow"):

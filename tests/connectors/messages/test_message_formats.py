@@ -166,9 +166,9 @@ def test_inferred_columns_are_kept_when_the_messages_change(logs, got, state):
 @pytest.mark.parametrize(
     ("values", "arguments", "complaint"),
     [
-        ([], {}, "no messages to infer the columns from: source://logs: state them"),
-        ([b"a,1"], {}, "no sampled message is a row: source://logs: .*a,1: set format="),
-        ([b"a,1"], {"format": "csv"}, "messages of CSV have no header"),
+        ([], {}, "no messages to infer the columns from: source://logs: declare the columns"),
+        ([b"a,1"], {}, "parsed as a row: source://logs: .*a,1: set format="),
+        ([b"a,1"], {"format": "csv"}, "CSV messages have no header"),
         ([{"offset": 1}], {"metadata": True}, "have a column 'offset'.*metadata='kafka_'"),
         ([{"n": 1}], {"format": "jsonn"}, "did you mean 'jsonl'"),
         ([{"n": 1}], {}, r"select\('n'\), or state schema="),

@@ -113,9 +113,9 @@ def truncate(logs):
 
 
 GAPS = [
-    (expire, "expired: source://logs/0: the next offset to read is 5, but it has offsets 8 to 9", [8, 9]),
+    (expire, "expired: source://logs/0: the next offset to read is 5, but the partition has offsets 8 to 9", [8, 9]),
     (recreate, "created again.* offset 5 of the log with ID .*, but its ID is .* 0 to 6", list(range(100, 107))),
-    (truncate, "truncated or restored: .* is 5, but it has offsets 0 to 2", []),
+    (truncate, "truncated or restored: .* is 5, but the partition has offsets 0 to 2", []),
 ]
 
 
@@ -155,7 +155,7 @@ def test_messages_of_the_journal_that_have_expired(logs, got, state, capfd):
     crash(run_to(got, counts(logs), state, [15]), logs)
     logs.append(rows(15, 30))
     logs.expire(12)
-    with pytest.raises(mr.InputError, match="is 0, but it has offsets 12 to 29"):
+    with pytest.raises(mr.InputError, match="is 0, but the partition has offsets 12 to 29"):
         got.start(counts(logs), state).drain()
     got.start(counts(logs), state, on_gap="skip").drain()
     assert got.column("count") == [10, 8, 10]

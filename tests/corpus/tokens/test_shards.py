@@ -128,7 +128,7 @@ def test_any_documents_can_be_tokenized(shell, tokenizer):
 
 def test_no_document_makes_no_shard(shell, tokenizer):
     done = shell.run("tokenize", "--tokenizer", tokenizer, write_corpus("in", ["", ""]), "-o", "out")
-    assert b"there is no shard" in done.err and shards_in("out") == [] and len(listed("out")) == 2
+    assert b"no token shard" in done.err and shards_in("out") == [] and len(listed("out")) == 2
     assert os.path.exists("out/_SUCCESS")
 
 
@@ -136,7 +136,7 @@ def test_no_document_makes_no_shard(shell, tokenizer):
     ("words", "status", "said"),
     [
         ("--tokenizer wide --dtype uint16", 2, "too small for a tokenizer with 65,537 entries: write --dtype int32"),
-        ("--tokenizer bare", 2, "no end token: {here}/bare/tokenizer.json has none in a tokenizer_config.json"),
+        ("--tokenizer bare", 2, "no end token: {here}/bare/tokenizer.json does not define one in a tokenizer_config"),
         ("--tokenizer bare", 2, f"--eos '{END}'"),
         ("--tokenizer tokenizer --eos </s>", 2, f"it has {END}"),
         ("--tokenizer tokenizer --dtype uint32", 2, "write uint16 or int32"),

@@ -109,7 +109,7 @@ def test_nested_columns_and_filtered_lines(tmp_path):
         (lambda rows: rows.words("text", by="nope"), "nope"),
         (lambda rows: rows.words("text", by=["id", "id"]), "duplicate"),
         (lambda rows: rows.words("text").index(), "by='id'"),
-        (lambda rows: rows.words("text").count().count(), "add it up"),
+        (lambda rows: rows.words("text").count().count(), "sum that column"),
         (lambda rows: rows.ngrams(2, column="text").ngrams(2), "once"),
         (lambda rows: rows.words("text").where(mr.col("word") != "a").ngrams(2), "stop_words="),
         (lambda rows: mr.read_text("a.txt").words("unicode"), "tokenizer="),

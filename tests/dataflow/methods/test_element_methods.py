@@ -355,7 +355,7 @@ def test_a_wrong_use_is_named(call, said, words, rows):
 )
 def test_a_stream_is_refused_by_the_name_of_the_method(call, tmp_path):
     pairs = mr.read_text(tmp_path, follow=True).key_by(len)
-    with pytest.raises(mr.UsageError, match=rf"^{call.partition('(')[0]}\(\) needs all elements, which a stream never"):
+    with pytest.raises(mr.UsageError, match=rf"^{call.partition('(')[0]}\(\) needs all elements, but a stream is"):
         eval(f"pairs.{call}", {"pairs": pairs})
 
 

@@ -188,7 +188,7 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
                 .window(mr.Tumbling("1s"))
                 .agg(x=mr.sum("window_end"))
             ),
-            "rename yours first",
+            "rename the input column",
         ),
     ],
 )

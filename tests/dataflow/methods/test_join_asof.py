@@ -106,7 +106,7 @@ def test_times_in_text_are_compared_as_times(tmp_path):
         ({"on": "n", "tolerance": "5s"}, "write a number"),
         ({"on": "n", "tolerance": -1}, "not negative"),
         ({"on": "at", "tolerance": 5}, "write a duration"),
-        ({"on": "name", "strategy": "nearest"}, "no distances"),
+        ({"on": "name", "strategy": "nearest"}, "need numbers or times"),
         ({"on": "list"}, "not scalar"),
         ({"on": "n", "suffix": ""}, "duplicate column"),
     ],

@@ -175,7 +175,7 @@ def test_what_a_function_cannot_be_or_return(text, tmp_path):
         text.map_partitions(5)
     with pytest.raises(mr.UsageError, match="async function waits"):
         text.map_partitions(waits)
-    with pytest.raises(mr.UsageError, match="those of a stream never do: use map"):
+    with pytest.raises(mr.UsageError, match="a stream is unbounded: use map"):
         mr.read_text(tmp_path / "in.txt", follow=True).map_partitions(list)
     with pytest.raises(mr.UserCodeError, match=r"map_partitions\(\) returned int, which is not iterable: yield"):
         text.map_partitions(lambda lines: sum(1 for _ in lines)).collect(mr.Local(workers=0, max_attempts=1))

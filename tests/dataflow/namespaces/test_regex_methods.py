@@ -44,7 +44,7 @@ def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: i
         try:
             mr.col("s").str.find(pattern)
         except mr.UsageError as error:
-            assert "can match nothing" in str(error)
+            assert "can match the empty string" in str(error)
             check(pattern, texts, CALLS[: library == "RE2"])  # re may take very long
         else:
             check(pattern, texts)

@@ -120,11 +120,11 @@ def test_dicts_may_lack_keys_and_mix_ints_with_floats():
     ("call", "message"),
     [
         (lambda: mr.from_dict({"a": [1, "x"]}), "the values of column 'a' have no common type"),
-        (lambda: mr.from_dict({"a": [dt.date(2026, 1, 1), dt.datetime(2026, 1, 1, 5)]}), "some are datetime"),
+        (lambda: mr.from_dict({"a": [dt.date(2026, 1, 1), dt.datetime(2026, 1, 1, 5)]}), "type datetime"),
         (lambda: mr.from_dict({"a": [2**70]}), "the values of column 'a' have no common type"),
         (lambda: mr.from_dict({"a": [1], "b": [1, 2]}), "'a' has 1, 'b' has 2"),
         (lambda: mr.from_dict({1: [1], "1": [2]}), "two columns are called '1'"),
-        (lambda: mr.from_dict([1]), "needs columns by name"),
+        (lambda: mr.from_dict([1]), "maps column names to values"),
         (lambda: mr.DataFrame([(1, 2)]), "needs a dict for each row"),
         (lambda: mr.DataFrame([[1]], columns=["a"]), "name the columns with the keys of a dict"),
         (lambda: mr.from_pandas("a.csv"), r"got str: .* mr.read_files\(\) a path"),

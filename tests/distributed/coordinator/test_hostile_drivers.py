@@ -126,7 +126,7 @@ def test_an_error_while_the_coordinator_looks_after_a_job_ends_that_job_alone(cl
     monkeypatch.setattr(driver_session, "look_for_news", fail)
     driver_session.is_leaving = is_leaving
     wait_for(lambda: "j1" not in cluster.server.driver_sessions)
-    assert any("ends job j1: PermissionError" in note for note in cluster.notes)
+    assert any("aborting job j1: PermissionError" in note for note in cluster.notes)
     assert is_well(cluster)
     driver.close()
 
@@ -155,7 +155,7 @@ def test_a_driver_that_cannot_be_told_something_loses_only_its_connection(cluste
     driver = Driver(cluster)
     cluster.server.loop.soon(lambda: cluster.server.driver_session("j1").say(wire.JobWaits("j1-p0", "x" * 9000)))
     assert isinstance(driver.next(), wire.JobOpened)  # on a new connection
-    assert any("cannot be told of JobWaits" in note for note in cluster.notes)
+    assert any("cannot send JobWaits" in note for note in cluster.notes)
     driver.close()
 
 

@@ -65,7 +65,7 @@ def test_a_worker_that_speaks_before_it_registers_is_not_heard(cluster):
     assert isinstance(driver.next(), told.JobOpened)
     worker.say(NOTE, register())
     assert worker.next() is None
-    assert any("it does not register first" in note for note in cluster.notes)
+    assert any("first message is not a registration" in note for note in cluster.notes)
     driver.say(told.LeaveJob(told.Keeping.WAITING))
     assert isinstance(driver.next(), told.JobLeft)
 
@@ -110,7 +110,7 @@ def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_en
         end.take(data)
     assert len(checks) == 1
     assert closed == [{"is_broken": True}]
-    assert notes == ["ends the connection of worker w: it says too much before it is registered"]
+    assert notes == ["aborting the connection of worker w: the worker sent too much data before it was registered"]
 
 
 def test_a_worker_cannot_name_an_address_that_nobody_has_looked_at(cluster):
@@ -121,7 +121,7 @@ def test_a_worker_cannot_name_an_address_that_nobody_has_looked_at(cluster):
     assert isinstance(worker.next(), wire.Registered)
     worker.say(register("127.0.0.1:1"))
     assert worker.next() is None
-    assert any("other addresses" in note for note in cluster.notes)
+    assert any("different addresses" in note for note in cluster.notes)
 
 
 def test_a_connection_that_another_one_has_replaced_is_not_registered_again(cluster):
@@ -135,7 +135,7 @@ def test_a_connection_that_another_one_has_replaced_is_not_registered_again(clus
     assert isinstance(other.next(), wire.Registered)
     old.say(AskPiece("a" * 64, 0), register())
     assert old.next() is None
-    assert any("connect again" in note for note in cluster.notes)
+    assert any("must reconnect" in note for note in cluster.notes)
 
 
 def test_workers_that_are_gone_are_forgotten(cluster):
@@ -178,7 +178,7 @@ def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
     assert [type(peer.next()) for peer in (patient, greedy)] == [wire.Registered] * 2
     patient.say(*[AskPiece(name, 0)] * 50)
     greedy.say(*[AskPiece(name, 0)] * 500)
-    wait_for(lambda: any("refused v: it asks for more than it takes" in note for note in cluster.notes))
+    wait_for(lambda: any("refused v: the worker requests file pieces faster" in note for note in cluster.notes))
     assert cluster.server.ends["w"]._connection.waiting < 2 * WAITING_BYTES
     assert all(patient.next() == BlobPiece(name, 0, data) for _ in range(50))
     while greedy.next() is not None:  # what was sent before still comes

@@ -141,5 +141,5 @@ def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_ref
 def test_output_in_several_folders_is_refused(tmp_path):
     (spec,) = Work(tmp_path).map_specs(1)
     spec = type(spec)(0, spec.source, spec.operators, PartWrite(folders=("a",)), CHECKED_BYTES)
-    with pytest.raises(UsageError, match="single output folder"):
+    with pytest.raises(UsageError, match="single output directory"):
         check_targets([spec])

@@ -186,7 +186,7 @@ def test_nobody_waits_for_a_pipe(output, name):
 
 def test_a_receipt_that_is_nested_without_end_is_none(output):
     (output / "_receipt.json").write_text('{"a":' + "[" * 200_000)
-    with pytest.raises(InputError, match="no receipt"):
+    with pytest.raises(InputError, match="invalid receipt"):
         check(output)
 
 

@@ -97,7 +97,7 @@ def test_what_is_not_the_users_passes_as_it_is(raised):
 
 
 def test_a_record_that_is_too_large_and_a_pair_that_is_none():
-    said = "a record of 5,000 bytes: in, byte 5, map task 0: a task has 4,000 bytes"
+    said = "a record of 5,000 bytes is too large: in, byte 5, map task 0: a task has 4,000 bytes"
     with pytest.raises(BudgetError, match=said), UserCode(place, 4000):
         raise RecordTooLarge(5000)
     error = YieldError("not a pair")

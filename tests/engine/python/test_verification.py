@@ -75,7 +75,7 @@ def test_a_counterexample_is_shown(ctx, name):
     with pytest.raises(UserCodeError) as caught:
         verified(shuffle, "the key", iter(VALUES), ctx)
     text = str(caught.value)
-    assert said in text and "key 'the key': " in text and text.endswith(": fix it, or remove it")
+    assert said in text and "key 'the key': " in text and text.endswith(": fix or remove the function")
     assert "3" in text and "\n" not in text
 
 

@@ -104,5 +104,5 @@ def test_a_task_makes_a_piece_again_if_nobody_else_does(tmp_path, source):
 
 @pytest.mark.parametrize("content", [b"short", bytes(32), b"\xff" * 8 + bytes(16) + b"mrpiece1"])
 def test_what_is_no_piece_is_refused(content):
-    with pytest.raises(CorruptionError, match="corrupt piece of a decompressed input: f"):
+    with pytest.raises(CorruptionError, match="corrupt temporary file of a decompressed input: f"):
         Piece.decode(content, b"f")

@@ -85,7 +85,7 @@ def test_a_row_too_long_for_the_memory_is_named(tmp_path):
     with open(path, "wb") as file:
         file.write(b"n,text\n1,a\n2," + b"x" * (5 << 20))
     reader = RowReader(RowSource((), Csv(), COLUMNS), 8 << 20)
-    with pytest.raises(BudgetError, match=r"a row of 2,097,152 bytes or more: .*long.csv, byte 11: .*raise --memory"):
+    with pytest.raises(BudgetError, match=r"a row of 2,097,152 bytes .*: .*long.csv, byte 11: .*raise --memory"):
         list(reader.batches(Span(path, 0, 5 << 20, os.path.getsize(path))))
 
 

@@ -102,7 +102,7 @@ def test_keys_as_long_as_the_budget_allows(tmp_path, operator):
 
 
 def test_a_longer_line_is_refused_with_its_place(tmp_path):
-    with pytest.raises(BudgetError, match=r"a line of 2,000,000 bytes or more: .*in, byte 2: .* raise --memory"):
+    with pytest.raises(BudgetError, match=r"a line of 2,000,000 bytes .*: .*in, byte 2: .* raise --memory"):
         shuffled(tmp_path, b"a\n" + b"x" * 2_000_000 + b"\nb\n", SortLines(line_order()), (), 1)
 
 

@@ -298,7 +298,7 @@ def test_records_too_large_for_the_memory_are_said(tmp_path, name, sizes, named)
         merge(found, Limits(MERGE_LEAST), name, disk=counter)
     assert str(error.value).startswith("not enough memory to merge: ")
     assert str(error.value).endswith(
-        f"run-{named} and others have records of {size:,} bytes, and the task has 2,097,152: "
+        f"run-{named} and other sorted runs have records of {size:,} bytes, and the task has 2,097,152 bytes: "
         "raise --memory, or lower -j"
     )
     assert (left(tmp_path), counter.held) == ([], 0)

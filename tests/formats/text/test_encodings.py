@@ -53,7 +53,7 @@ def test_other_names_of_them_are_refused_too_wherever_they_are_given(tmp_path, n
         def map(self, record, ctx):
             yield record, 1
 
-    with pytest.raises(mr.UsageError, match=r"lines do not all end in the byte 0A.*convert the text to UTF-8"):
+    with pytest.raises(mr.UsageError, match=r"lines do not all end in the byte 0A.*Convert the text to UTF-8"):
         mr.read_text(tmp_path, encoding=name)
     with pytest.raises(mr.UsageError, match="0A"):
         mr.run(Job, tmp_path, executor=mr.Inline())

@@ -44,7 +44,7 @@ def test_a_special_id_anywhere_gives_none():
 @pytest.mark.parametrize("width", [2, 4])
 @pytest.mark.parametrize("token", [10, -1, 2**16 + 1, 2**32 + 1, -(2**63)])
 def test_an_id_out_of_range_is_named(width, token):
-    with pytest.raises(ValueError, match=f"the token id {token} is not below 10"):
+    with pytest.raises(ValueError, match=f"the token id {token} is outside the vocabulary of 10"):
         TokenPacker(width, 10, ()).pack(vector(1, token))
 
 
@@ -74,7 +74,7 @@ def test_the_width_must_hold_all_ids(width, entries):
 
 @pytest.mark.parametrize("special_id", [-1, 10])
 def test_a_special_id_must_be_in_range(special_id):
-    with pytest.raises(ValueError, match=f"the special id {special_id} is not below 10"):
+    with pytest.raises(ValueError, match=f"the special id {special_id} is out of range"):
         TokenPacker(2, 10, [special_id])
 
 

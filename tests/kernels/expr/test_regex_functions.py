@@ -63,7 +63,7 @@ def test_results_larger_than_the_first_room() -> None:
 
 
 def test_a_template_cannot_name_a_missing_group() -> None:
-    with pytest.raises(ValueError, match="group 1 of 1"):
+    with pytest.raises(ValueError, match="refers to group 1, but"):
         MatchFunction(matcher_of("a", [0]), "replace", [(b"", 1)])
     with pytest.raises(ValueError, match="needs a group"):
         MatchFunction(matcher_of("a", []), "find")

@@ -306,7 +306,7 @@ def test_damage_is_an_error_that_names_file_and_column():
     checked = written(pa.array([1, 2]), INT, write_page_checksum=True)
     cases = {
         "does not match its CRC": checked._replace(data=checked.data[:-1] + b"\1"),
-        "have 1 of the 2 rows": Chunk(one, 2, INT),
+        "only 1 of the 2 rows": Chunk(one, 2, INT),
         "more than the 1 rows": Chunk(data_page(int64s(1, 2), 2), 1, INT),
         "past the end of its column chunk": Chunk(one[:-1], 1, INT),
         "invalid page header at offset 0": Chunk(one[:5], 1, INT),
@@ -322,7 +322,7 @@ def test_damage_is_an_error_that_names_file_and_column():
         "not valid for the column's type": Chunk(data_page(int64s(1), 1, 6), 1, INT),
         "delta encoding": Chunk(data_page(b"\x80\1\4\2\0\0\x41\0\0\0" + bytes(400), 2, 5), 2, INT),
         "BYTE_STREAM_SPLIT page": Chunk(data_page(bytes(17), 2, 9), 2, INT),
-        "cannot have 2000000000 bytes": Chunk(data_page(bytes(100), 1, size=2 * 10**9), 1, INT, CODECS["snappy"]),
+        "declared 2000000000 bytes": Chunk(data_page(bytes(100), 1, size=2 * 10**9), 1, INT, CODECS["snappy"]),
         "does not decompress": Chunk(data_page(b"\x08\x11\x01", 1, size=8), 1, INT, CODECS["snappy"]),
         "to the 16 bytes": Chunk(data_page(b"\x80" + int64s(1), 1, size=16), 1, INT, CODECS["lz4"]),
     }

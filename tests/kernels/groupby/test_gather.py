@@ -278,5 +278,5 @@ def test_any_bytes_give_rows_or_an_error():
 
 
 def test_series_that_are_not_there_are_refused():
-    with pytest.raises(IndexError, match="series 5 of 1"):
+    with pytest.raises(IndexError, match="sequence 5 is out of range"):
         SeriesTable([0], [("sorted", 1)], 1 << 20).choose(5, 0, 0)

@@ -221,7 +221,7 @@ def test_the_table_says_its_keys_and_grows():
 
 def test_a_row_that_no_table_can_take_is_an_error():
     table = GroupTable([2], States(STATES[:1]), 1 << 18)
-    with pytest.raises(MemoryError, match="too large for a table"):
+    with pytest.raises(MemoryError, match="too large for a group table"):
         for columns in batches([(1, None, "x" * (1 << 19))]):
             table.add(columns)
 

@@ -252,7 +252,7 @@ def test_arguments_that_make_no_sense_are_refused() -> None:
 # Bytes that are no records, or nearly.
 def test_an_id_without_a_path_names_the_word() -> None:
     for paths in ([], [b"a"], [b"a"] * 5):
-        with pytest.raises(CorruptionError, match=r"'w\\nrd', byte 6 .*no file has"):
+        with pytest.raises(CorruptionError, match=r"'w\\nrd', byte 6 .*to any file"):
             text_of([block_of([(b"w\nrd", encode([(5, 1)]))])], paths, False)
 
 

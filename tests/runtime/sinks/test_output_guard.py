@@ -82,7 +82,7 @@ def test_a_killed_stream_does_not_count_as_running(stream, tmp_path):
     (tmp_path / "link/_staged").mkdir()  # as a kill leaves it
     job(tmp_path, "link/sub")
     job(tmp_path, "top")
-    with pytest.raises(OutputExistsError, match=r"this is the output of a stream.*remove that folder"):
+    with pytest.raises(OutputExistsError, match=r"path is the output of a stream.*remove that folder"):
         job(tmp_path, "link")
     assert published(tmp_path) == ["1"]
 

@@ -124,7 +124,7 @@ def test_an_overflow_in_what_only_looks_like_a_row_is_no_error(tmp_path):
 
 def test_a_quote_that_is_never_closed_stays_within_the_budget(tmp_path):
     (tmp_path / "in.csv").write_text("k,text\n" + "1,a\n" * 300_000 + '2,"b\n' + "1,a\n" * 5_000_000)
-    with pytest.raises(BudgetError, match=r"a row of .* bytes or more: \S+, byte 1200007: .*raise --memory"):
+    with pytest.raises(BudgetError, match=r"a row of .* is too large: \S+, byte 1200007: .*raise --memory"):
         read(tmp_path / "in.csv").write_jsonl(tmp_path / "out", executor=mr.Inline(memory="64M"))
 
 

@@ -24,7 +24,7 @@ def test_rows_that_come_backwards_need_memory(tmp_path):
     made = sessions(tmp_path / "x.csv", [f"{100_000 - time},a\n" for time in range(50_000)], "2ms")
     (row,) = made.collect(mr.Inline())  # the first row is on time, and each other one joins the session of that before
     assert (row["n"], row["last"]) == (50_000, 100_000)
-    with pytest.raises(mr.BudgetError, match="rows far behind others of their files: raise --memory, or lower -j"):
+    with pytest.raises(mr.BudgetError, match="far out of time order: raise --memory, or lower -j"):
         made.collect(mr.Inline(memory="9MiB"))
 
 

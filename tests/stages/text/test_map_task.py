@@ -253,7 +253,7 @@ def test_a_token_too_long_for_the_memory_is_named_by_its_byte(folder, before, pi
     memory = 4 * MIB
     some = before + b"x" * (3 * MIB) + b" end"
     path = write(folder, some)
-    said = f"a token of [0-9,]+ bytes or more: .*, byte {len(before)}: a task has 4,194,304 bytes of memory, and only"
+    said = f"a token of [0-9,]+ bytes .*: .*, byte {len(before)}: a task has 4,194,304 bytes of memory, and only"
     for span in (whole(path, len(some)), Span(path, len(before), len(some), len(some)), Span(path, 0, 0, -1)):
         with pytest.raises(BudgetError, match=said):
             run(folder, [span], memory=memory)

@@ -224,7 +224,7 @@ def test_intermediate_files_are_counted_and_given_back(tmp_path):
 
 def test_records_too_large_for_the_memory_are_said_and_nothing_is_left(tmp_path):
     runs = make_runs(tmp_path, [b"a " + b"x" * 700_000, b"b"])
-    with pytest.raises(BudgetError, match=r"not enough memory to merge: .*run-0 and others have records of"):
+    with pytest.raises(BudgetError, match=r"not enough memory to merge: .*run-0 and other sorted runs"):
         reduce(tmp_path, runs, memory=LEAST)
     assert sorted(os.listdir(tmp_path)) == ["run-0", "run-1"]
 

@@ -223,7 +223,7 @@ def test_bytes_after_the_end_are_noticed(path, good, more):
 @pytest.mark.parametrize("version", [0, 1, 99, 65_535])
 def test_another_version_is_refused_by_its_number(path, good, version):
     replace(path, good[:6] + struct.pack("<H", version) + good[8:])
-    message = f"run, byte 6: version {version}, but this release reads versions 2 to 7"
+    message = f"run, byte 6: the file has format version {version}, but this release reads versions 2 to 7"
     with pytest.raises(CorruptionError, match=message):
         RunReader(path)
 

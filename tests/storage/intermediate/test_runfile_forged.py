@@ -147,7 +147,7 @@ def test_a_block_may_hold_no_more_than_lz4_allows_of_what_is_stored(path):
     stored = lz4.block.compress(b"\0" * (4 << 20) + b"\0", store_size=False)
     size = (4 << 20) + 1
     forge(path, [block(size, stored)], [(0, HEAD, BLOCK_HEAD + len(stored), 1, size, size)])
-    with pytest.raises(CorruptionError, match="a block declares more than it can hold"):
+    with pytest.raises(CorruptionError, match="impossible uncompressed size"):
         content(path)
 
 
@@ -175,7 +175,7 @@ def test_records_that_lie_under_right_checksums_are_noticed_by_the_merge(path, s
 
 def test_values_of_another_kind_are_not_merged(path):
     forge(path, [ONE], kind=1)
-    with pytest.raises(CorruptionError, match="run, byte 8: values of kind posting where sum is merged"):
+    with pytest.raises(CorruptionError, match="run, byte 8: the run has values of kind posting, but the merge"):
         merged(path)
 
 

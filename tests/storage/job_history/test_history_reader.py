@@ -175,7 +175,7 @@ class TestFinding:
         assert find_job(first.id[:-1] if first.id[:-1] != second.id[:-1] else first.id).id == first.id
         assert find_job(second.id.rpartition("-")[2]).id == second.id
         assert find_job("last").id == second.id
-        with pytest.raises(UsageError, match=f"more than one job 2: {first.id}, {second.id}: give more of its ID"):
+        with pytest.raises(UsageError, match=f"one job matches 2: {first.id}, {second.id}: give more of its ID"):
             find_job("2")
         for wanted in ("x", "", "../..", "\x1b"):
             with pytest.raises(UsageError, match="mrcore jobs list"):

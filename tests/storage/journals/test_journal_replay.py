@@ -124,15 +124,15 @@ def test_sound_checksums_over_wrong_numbers(path):
     assert recover(path, forged((0, [b"a"]), (1, []), (1, [b"b"]))).records == [b"a", b"b"]
     with pytest.raises(CorruptionError, match="starts with record 2, expected 1"):
         recover(path, forged((0, [b"a"]), (2, [b"b"])))
-    with pytest.raises(CorruptionError, match="holds more than a snapshot"):
+    with pytest.raises(CorruptionError, match="only the snapshot"):
         recover(path, forged(first=[b"a", b"b"]))
     sound = forged()
     seed, before = (int.from_bytes(sound[at : at + 8], "little") for at in (24, FIRST_END - 8))
     for body, count, durable, said in (
-        (b"\0\0\0\0", 2, 0, f"byte {FIRST_END + EMPTY}: the records of a batch do not fill it"),
-        (b"\5\0\0\0abcd", 1, 0, "do not fill it"),
-        (b"\0\0\0", 0, 0, "do not fill it"),
-        (b"\xff\xff\xff\xffabcd", 1, 0, "do not fill it"),
+        (b"\0\0\0\0", 2, 0, f"byte {FIRST_END + EMPTY}: the records of a batch do not match"),
+        (b"\5\0\0\0abcd", 1, 0, "do not match"),
+        (b"\0\0\0", 0, 0, "do not match"),
+        (b"\xff\xff\xff\xffabcd", 1, 0, "do not match"),
         (b"\0\0\0\0", 1, FIRST_END + 1, f"byte {FIRST_END}: a batch is marked durable before it was written"),
     ):
         numbers = FIRST_END, 0, count, len(body), xxh3_64_intdigest(body, before), durable

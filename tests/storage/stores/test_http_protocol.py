@@ -82,7 +82,7 @@ def test_secrets_follow_a_redirect_only_within_their_origin(serve, scheme):
     assert names <= {"host", "accept", "accept-encoding", "user-agent", "range", "if-match"}
     assert not any("secret" in str(request.headers) for request in other.requests)
     other.script = lambda request: (403, b"", {})
-    with pytest.raises(mr.InputError, match=f"from {other.url}, to which default_headers do not follow"):
+    with pytest.raises(mr.InputError, match=f"{other.url}, which was not sent the default_headers"):
         access.read_small(stored, 9)
 
 

@@ -199,18 +199,18 @@ def stored(name="runs/1-0.run", key="1-1"):
 @pytest.mark.parametrize(
     ("key", "data", "message"),
     [
-        ("files/1-1", None, "it is missing, and holds runs/1-0.run"),
-        ("files/1-1", b"stat", "it has 4 bytes, expected 5"),
-        ("files/1-1", b"State", "fail their checksum"),
-        (entry_name(3), None, "it is missing, and entry 4 needs it"),
-        (entry_name(3), b"", "fail their checksum"),
-        (entry_name(3), encode_entry(Entry(3, 2, "", epoch(b"x")))[:-1], "fail their checksum"),
-        (entry_name(3), encode_entry(Entry(9, 2, "", epoch(b"x"))), "it is entry 9"),
-        (entry_name(3), encode_entry(Entry(3, 1, "", epoch(b"x"))), "it follows entry 1, but entry 4 follows entry 2"),
+        ("files/1-1", None, "runs/1-0.run is missing"),
+        ("files/1-1", b"stat", "has 4 bytes, expected 5"),
+        ("files/1-1", b"State", "fails its checksum"),
+        (entry_name(3), None, "missing, but entry 4 depends on it"),
+        (entry_name(3), b"", "fails its checksum"),
+        (entry_name(3), encode_entry(Entry(3, 2, "", epoch(b"x")))[:-1], "fails its checksum"),
+        (entry_name(3), encode_entry(Entry(9, 2, "", epoch(b"x"))), "found journal entry 9"),
+        (entry_name(3), encode_entry(Entry(3, 1, "", epoch(b"x"))), "on entry 1, but .* 4, is based on entry 2"),
         (entry_name(4), encode_entry(Entry(4, 4, "", stored(name="runs/1-/../../../x"))), r"files\[0\].name"),
         (entry_name(4), encode_entry(Entry(4, 4, "", stored(key="../stream.json"))), r"files\[0\].key"),
         (entry_name(4), encode_entry(Entry(4, 4, "", Contents(notes={"../x": b""}))), "notes"),
-        ("journal/", None, "it is empty, although there is files/1-1"),
+        ("journal/", None, "empty, although the state contains files/1-1"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -230,7 +230,7 @@ def test_damage_is_an_error(holding, bucket, key, data, message):
     ("key", "data", "message"),
     [
         ("data.csv", b"", "not a stream state: .* it contains data.csv"),
-        ("stream.json", b"[]", "not the state of a stream"),
+        ("stream.json", b"[]", "not hold the state of a stream"),
         (
             "stream.json",
             b'{"format": "mrcore-stream-store", "version": 2}',

@@ -107,7 +107,7 @@ def test_inferred_schemas_lose_nothing_that_was_written(logs, registry, capfd):
         (None, None, None),
         (2, "B", {"a": 1, "b": 2}),
     ]
-    assert "Avro messages without at, old, suit have null" in capfd.readouterr().err
+    assert "Avro messages that lack at, old, suit are read with null" in capfd.readouterr().err
     assert [row["new"] for row in read(logs, registry, schema="new int").collect()] == [1, None, 2]
 
 

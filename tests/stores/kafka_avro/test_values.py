@@ -124,7 +124,7 @@ def test_schemas_evolve_and_a_stream_keeps_its_columns(logs, registry, got, stat
     wait_for(stream, lambda: len(got.rows) == 2)
     stream.stop()
     assert got.rows == [{"n": 1.0, "added": "x", "gone": "a"}, {"n": 2.5, "added": "b", "gone": None}]
-    assert "Avro messages without gone have null" in capfd.readouterr().err
+    assert "Avro messages that lack gone are read with null" in capfd.readouterr().err
     logs.expire(2)
     logs.append(written(registry, record(added="string", n="double"), [{"n": 3.0, "added": "c"}]))
     got.start(read(logs, registry), state).drain()

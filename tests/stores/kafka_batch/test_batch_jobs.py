@@ -190,7 +190,7 @@ def test_a_topic_that_is_deleted_or_created_again_during_a_job(kafka, topic, tmp
 
 
 def test_messages_that_expire_during_a_job(kafka, topic, tmp_path):
-    error = pytest.raises(mr.InputError, match=f"expired: kafka://{topic}/1: .* offset 0, but it has offsets 4 to 9")
+    error = pytest.raises(mr.InputError, match=f"expired: kafka://{topic}/1: .* offset 0, but .* has offsets 4 to 9")
     with between_partitions(tmp_path, lambda: kafka.expire(topic, 1, 4)) as step, error:
         numbers(kafka.brokers, topic).map(step).collect(HERE)
 

@@ -117,7 +117,7 @@ def test_expired_offsets_fail_with_both_offsets_unless_they_may_be_skipped(kafka
     kafka.send(topic, rows(5, 10))
     kafka.expire(topic, 0, 8)
     with pytest.raises(
-        mr.InputError, match=f"kafka://{topic}/0: the next offset to read is 5, but it has offsets 8 to 9"
+        mr.InputError, match=f"kafka://{topic}/0: the next offset to read is 5, but .* has offsets 8 to 9"
     ):
         got.start(numbers(kafka.brokers, topic), state).wait()
     assert got.start(numbers(kafka.brokers, topic), state, on_gap="skip").drain().counters == {"gaps_skipped": 1}
@@ -132,7 +132,7 @@ def test_offsets_that_expire_under_a_running_stream(kafka, got, state):
         with proxy.outage():
             kafka.send(topic, rows(5, 10))
             kafka.expire(topic, 0, 8)
-        with pytest.raises(mr.InputError, match="is 5, but it has offsets 8 to 9"):
+        with pytest.raises(mr.InputError, match="is 5, but .* has offsets 8 to 9"):
             stream.wait(WAIT_S)
     assert got.rows == rows(5)
 

@@ -93,7 +93,7 @@ def test_a_standby_takes_over_at_a_stop_and_ends_after_a_drain(tmp_path, state):
     stopped, *others = [submit(tmp_path, state=state, standby=True) for _ in range(3)]
     assert stopped.is_standby and not first.is_standby and stopped.describe() is None
     assert stopped.stop() == ((), {}, 0, 0, False)
-    with pytest.raises(mr.UsageError, match="ended as a standby"):
+    with pytest.raises(mr.UsageError, match="still a standby"):
         stopped.cut()
 
     first.stop()
@@ -363,7 +363,7 @@ def test_a_checkpoint_cannot_name_a_file_outside_the_state(tmp_path, objects):
     name = next(file.name for file in entry.contents.files if file.name.endswith(".run")).removeprefix("runs/").encode()
     data = encode_entry(entry).replace(name, b"../" + name[3:], 1)
     path.write_bytes(xxhash.xxh3_64_digest(data[8:]) + data[8:])
-    with pytest.raises(CorruptionError, match=r"it needs the file 'runs/\.\./"):
+    with pytest.raises(CorruptionError, match=r"needs the file 'runs/\.\./"):
         submit(tmp_path, state=URL).wait()
 
 

@@ -75,7 +75,7 @@ def test_the_rows_of_a_function_may_get_other_columns(tmp_path, end, capsys):
     wider = timed(tmp_path, steps=lambda rows: rows.select((mr.col("ts") * 2).alias("extra"), "user", "ts"))
     start(counted(wider, name="count"), tmp_path, upgrade=True).drain()
     assert results(tmp_path, "ts", "n", "extra") == [(1, 1, None), (2, 2, None), (10, 3, None), (20, 4, 40)]
-    assert "wait for 'count' have None in 'extra'" in capsys.readouterr().err
+    assert "for 'count' before the upgrade have None in 'extra'" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_the_rows_of_a_function_may_get_other_columns(tmp_path, end, capsys):
             lambda rows: counted(rows, key="ts", name="count"),
             "the types of its key: string -> int; its key: user -> ts",
         ),
-        (lambda rows: counted(rows.with_columns(ts=mr.col("ts") * 1.0), name="count"), "wait for it: ts int -> float"),
+        (lambda rows: counted(rows.with_columns(ts=mr.col("ts") * 1.0), name="count"), "changed: ts int -> float"),
         (
             lambda rows: rows.window(mr.Tumbling("1s"), name="count").agg(n=mr.count()),
             r"kind: process\(\) -> window\(\)",

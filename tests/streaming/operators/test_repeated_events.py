@@ -62,7 +62,7 @@ def test_what_follows_gets_each_event_once(tmp_path, monkeypatch, kind, place):
         return KINDS[kind](once.map(lambda row: row).named(**SCHEMA, odd=int) if place == "behind" else once)
 
     if (kind, place) == ("a median of groups", "before"):
-        with pytest.raises(mr.UsageError, match="cannot follow functions"):
+        with pytest.raises(mr.UsageError, match="cannot follow Python functions"):
             mr.submit([rows(follow=True).write_csv(tmp_path / "out", run=False)], state=tmp_path / "state").drain()
         return
     rows().write_csv(tmp_path / "batch", executor=mr.Inline())

@@ -145,4 +145,4 @@ def test_a_stream_of_an_earlier_release_keeps_its_sessions_and_so_do_its_cuts(up
     stream.drain()
     split = [("a", 0, 10, 1), ("a", 10, 20, 1), ("a", 20, 30, 1), ("b", 0, 30, 3)]
     assert sessions_in(written()) == sessions_in(sessions.upto(cut).collect(mr.Inline())) == split
-    assert "keeps the sessions of the release that began it" in capsys.readouterr().err
+    assert "keeps the session rule" in capsys.readouterr().err

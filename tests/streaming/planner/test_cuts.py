@@ -64,7 +64,7 @@ def test_a_log_that_was_rotated(tmp_path):
     with pytest.raises(mr.UsageError, match="has ended"):
         stream.cut()
     (tmp_path / "app.log.1").unlink()
-    with pytest.raises(mr.InputError, match=r"missing: .*app\.log: the cut includes 800 bytes of it"):
+    with pytest.raises(mr.InputError, match=r"missing: .*app\.log: the stream had read 800 bytes of it"):
         words.upto(cut).collect(mr.Inline())
 
 

@@ -223,7 +223,7 @@ def test_the_death_of_a_worker_changes_no_sink(tmp_path, monkeypatch, small_read
     assert stream.drain().counters["workers_lost"] == 1
     assert stored_ids(tmp_path / "db") == list(range(7))
     assert stored(tmp_path) == written(tmp_path)
-    assert capfd.readouterr().err.count("what sinks had committed stays") == 1
+    assert capfd.readouterr().err.count("the sinks keep the rows") == 1
 
 
 KILLED = """

@@ -74,7 +74,7 @@ def test_a_changed_function_goes_on_without_the_option_and_is_noted(tmp_path, ca
     first_run(counts(timed(rows(tmp_path).filter(without("bob")))), tmp_path, crash)
     start(counts(timed(rows(tmp_path).filter(without("eve")))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": 1}
-    assert "its functions, or values that they use, have changed" in capsys.readouterr().err
+    assert "functions, or values that they use, have changed" in capsys.readouterr().err
 
 
 def test_published_epochs_stay_if_the_old_functions_could_not_be_kept(tmp_path, capsys):

@@ -135,7 +135,7 @@ def test_a_database_that_loses_epochs_behind_the_checkpoint_gets_them_again(tmp_
 @pytest.mark.parametrize(
     ("change", "message"),
     [
-        ("update cursors set checksum = 'other'", r"other rows .* with checksum other, but .* has checksum \w{16}"),
+        ("update cursors set checksum = 'other'", r"not match .* with checksum other, but .* has checksum \w{16}"),
         ("delete from cursors", "lost rows: sqlite has no epoch"),
     ],
 )
@@ -169,7 +169,7 @@ def test_an_expired_cursor_with_an_epoch_in_doubt_needs_a_decision(tmp_path, eve
     for _ in range(2):
         with pytest.raises(mr.UsageError, match="cursor has expired") as raised:
             start(tmp_path, sink).drain()
-    found = re.search(r"write (\d+) into (\S+) to send these again, .* or (\d+) to skip", str(raised.value))
+    found = re.search(r"write (\d+) into (\S+)\. To skip .* write (\d+) into", str(raised.value))
     with open(found[2], "x") as file:
         print(found[choice], file=file)
     start(tmp_path, sink).drain()
@@ -278,7 +278,7 @@ def test_a_job_that_is_resumed_after_its_end_writes_nothing_twice(tmp_path):
     sink = rows.submit(SqliteSink(tmp_path / "db"), run=False)
     sinks = [rows.write_csv(tmp_path / "out", resume=True, run=False), sink]
     mr.run(sinks)
-    with pytest.raises(mr.OutputExistsError, match="may have its rows already"):
+    with pytest.raises(mr.OutputExistsError, match="may not have received its rows"):
         mr.run(sinks)
     assert stored_ids(tmp_path / "db") == [0, 1, 2]
 

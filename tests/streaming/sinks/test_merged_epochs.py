@@ -178,7 +178,7 @@ def test_a_job_that_began_before_a_merge_goes_on(tmp_path, monkeypatch):
     monkeypatch.setattr(merged_epochs, "KEPT_S", -1)
     while (out / "_replaced" / found[0].path.decode().split("/")[-2]).exists():
         time.sleep(0.005)
-    merged = pytest.raises(mr.InputError, match=r"merged into a larger file by its stream: .*: run the job again")
+    merged = pytest.raises(mr.InputError, match=r"merged into a larger file .*: run the job again")
     with merged, open_bytes(found[0].path, found[0].size, state=found[0].state):
         pass
     writer.finish()

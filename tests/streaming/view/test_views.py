@@ -129,7 +129,7 @@ def test_what_no_view_can_be(tmp_path, monkeypatch):
     with pytest.raises(mr.UsageError, match="not running"):
         mr.open_view(tmp_path / "state")
     monkeypatch.setattr("mrcore.streaming.view.view_table.ROW_BYTES", 64 << 20)
-    with pytest.raises(mr.BudgetError, match="the view's rows do not fit in memory: 1: raise the stream's memory"):
+    with pytest.raises(mr.BudgetError, match="do not fit in memory: it has 1 rows: raise the stream's memory"):
         rows.submit(mr.View("a", key="user"), state=tmp_path / "state").drain()
 
 

@@ -22,12 +22,12 @@ END = JobEnded("j", "succeeded")
 @pytest.mark.parametrize(
     "records, why",
     [
-        ([commit(0), commit(1)], "committed as attempt 0, and now as 1"),
+        ([commit(0), commit(1)], "committed attempt 0, but attempt 1 was committed too"),
         ([commit(0), LOST, commit(0)], "for the second time"),
         ([END, commit(0)], "after its job has ended"),
         ([END, END], "ended twice"),
-        ([LOST], "had not been committed"),
-        ([commit(1), LOST], "had not been committed"),
+        ([LOST], "was not committed"),
+        ([commit(1), LOST], "was not committed"),
     ],
 )
 def test_a_task_is_committed_once(records, why):
@@ -63,5 +63,5 @@ def test_room_is_counted_when_an_attempt_starts():
     process = SimpleNamespace(name="w", runs=[1, 2], plan=SimpleNamespace(slots=2))
     Room().on_attempt_started(process, None)
     process.runs.append(3)
-    with pytest.raises(BrokenLawError, match="3 attempts in 2 slots"):
+    with pytest.raises(BrokenLawError, match="3 attempts, but has only 2 slots"):
         Room().on_attempt_started(process, None)

@@ -49,7 +49,7 @@ def test_a_journal_that_forgets_is_found_out():
         def on_started(self, coordinator):
             self.cluster.node.history.append(LifeBegan(77))  # as if that had been durable
 
-    with pytest.raises(AssertionError, match="records were durable"):
+    with pytest.raises(AssertionError, match="records that were durable"):
         play_scenario(dataclasses.replace(calm_scenario(), crashes=((S, "process"),)), [Forgetful()])
 
 

@@ -44,7 +44,7 @@ def test_publishing_is_done_again_until_it_is_durable(outputs, operations):
 
 
 def test_a_committed_output_that_is_gone_ends_the_story(outputs):
-    with pytest.raises(AssertionError, match="was committed, and is gone"):
+    with pytest.raises(AssertionError, match="was committed, but its output file is missing"):
         outputs.publish("source", "target")
 
 

@@ -93,7 +93,7 @@ def test_sending_on_a_connection_known_to_be_over_is_an_error():
     pair = Pair()
     pair.run_ms(5)
     pair.near.end.close()
-    with pytest.raises(BrokenPipeError, match="connection 1 of a with b is over"):
+    with pytest.raises(BrokenPipeError, match="connection 1 from a to b is closed"):
         pair.near.end.send(b"x")
     pair.run_ms(5)
     with pytest.raises(BrokenPipeError):
