@@ -55,7 +55,7 @@ def file_response(request: Request, served: Served) -> Response:
     headers = {"Accept-Ranges": "bytes"} | ({"ETag": tag} if served.tag else {})
     if served.name:
         headers["Content-Disposition"] = f'attachment; filename="{_ODD.sub("_", served.name)}"'
-    cached_tags = [one.strip().removeprefix("W/") for one in request.headers.get("if-none-match", "").split(",")]
+    cached_tags = [entry.strip().removeprefix("W/") for entry in request.headers.get("if-none-match", "").split(",")]
     if served.tag and (tag in cached_tags or "*" in cached_tags):
         os.close(served.fd)
         return Response(status_code=304, headers=headers)
