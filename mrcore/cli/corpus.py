@@ -116,13 +116,13 @@ def _add_filters(verbs: Commands) -> None:
         "--unicode-form",
         type=str.upper,
         choices=("NFC", "NFD", "NFKC", "NFKD"),
-        help="compare texts in this normalization form (default: as they are)",
+        help="compare texts in this normalization form (default: no normalization)",
     )
-    add("--within", metavar="COLUMN", help="compare only documents that agree in this column")
+    add("--within", metavar="COLUMN", help="compare only documents with the same value in this column")
     _add_against(group, "reference documents, compared with the input but not written")
     add("--ngram", type=int, metavar="N", help="words per shingle (default: 5)")
-    add("--bands", type=int, metavar="N", help="bands per signature (default: by --near; 14 at 0.8)")
-    add("--rows", type=int, metavar="N", help="hashes per band (default: by --near; 8 at 0.8)")
+    add("--bands", type=int, metavar="N", help="bands per signature (default: depends on --near; 14 for 0.8)")
+    add("--rows", type=int, metavar="N", help="hashes per band (default: depends on --near; 8 for 0.8)")
     add("--seed", type=int, metavar="N", help="seed for the hash functions (default: 0)")
     add(
         "--clusters",
@@ -134,7 +134,13 @@ def _add_filters(verbs: Commands) -> None:
     parser = _add(verbs, "quality", _QUALITY, "Remove documents that fail the rules of Gopher, C4 or FineWeb.")
     add = parser.common.add_argument
     add("--rules", default="gopher", metavar="NAMES", help="gopher (default), c4, fineweb, or several with commas")
-    add("--set", action="append", default=[], metavar="RULE=LIMIT", help="min_words=20, hashes=off; repeatable")
+    add(
+        "--set",
+        action="append",
+        default=[],
+        metavar="RULE=LIMIT",
+        help="change a rule's limit, such as min_words=20 or hashes=off; repeatable",
+    )
     add("--stop-words", metavar="FILE", help="word list for the stop_words rule")
     add("--words", choices=("blanks", "punctuation"), help="what separates words (default: depends on --rules)")
     _add_common(parser, "quality")
@@ -174,11 +180,11 @@ def _add_models(verbs: Commands) -> None:
     """Registers the commands that apply a model or a user function: ``classify``, ``score`` and ``rewrite``."""
     parser = _add(verbs, "classify", _CLASSIFY, "Label documents with a fastText model, and remove the unwanted ones.")
     add = parser.common.add_argument
-    add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on the Hub")
+    add("--model", required=True, metavar="FILE|NAME", help="a .bin or .ftz file, or OWNER/NAME on Hugging Face")
     add("--keep", action="append", metavar="NAMES", help="comma-separated labels to keep; repeatable")
     add("--min", type=float, metavar="N", help="minimum probability to keep a document")
     add("--label", metavar="NAME", help="use this label's probability, not the top label's")
-    add("--column", metavar="COLUMN", help="add the label as this column, and COLUMN_score")
+    add("--column", metavar="COLUMN", help="add the label as this column, and its probability as COLUMN_score")
     _add_common(parser, "classify")
 
     about = "Score documents with a model written in Python, and remove those outside the limits."
@@ -202,9 +208,9 @@ def _add_models(verbs: Commands) -> None:
     parser = _add(verbs, "rewrite", _REWRITE, about, _FUNCTIONS, "FILE.py[:NAME] [PATH ...] [-- ARG ...]")
     parser.set_defaults(job_arguments=[])
     add = parser.common.add_argument
-    add("--columns", metavar="NAMES", help="pass the values of the columns a,b after the text")
+    add("--columns", metavar="NAMES", help="comma-separated columns whose values are passed after the text")
     add("--keep-html", action="store_true", help="for WARC files: pass a page's HTML, not its main content")
-    add("--headers", metavar="NAMES", help="for WARC files: add the HTTP or WARC headers a,b as columns")
+    add("--headers", metavar="NAMES", help="for WARC files: comma-separated HTTP or WARC headers to add as columns")
     add = parser.group("model").add_argument
     add("--model-memory", metavar="SIZE", help="the function's memory per worker, counted in --memory")
     add(
@@ -232,7 +238,9 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
 
     parser = _add(verbs, "shuffle", _SHUFFLE, "Write records unchanged, in a random order determined by the seed.", "")
     parser.common.add_argument("--seed", type=int, default=0, metavar="N", help="random seed (default: 0)")
-    parser.common.add_argument("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
+    parser.common.add_argument(
+        "-R", "--reducers", type=int, metavar="N", help="number of part files (default: one per 256 MiB)"
+    )
     _add_common(parser, "shuffle")
 
     about = "Take a share of a token budget from each source, and write the documents or their tokens, shuffled."
@@ -242,7 +250,7 @@ def _add_statistics_and_orders(verbs: Commands) -> None:
     add("--tokenizer", required=True, metavar="FILE|NAME", help=_TOKENIZER_HELP)
     add("--max-epochs", type=float, default=4, metavar="N", help="repeat a source at most N times (default: 4)")
     add("--seed", type=int, default=0, metavar="N", help="seed for sampling and shuffling (default: 0)")
-    add("-R", "--reducers", type=int, metavar="N", help="part files (default: one per 256 MiB)")
+    add("-R", "--reducers", type=int, metavar="N", help="number of part files (default: one per 256 MiB)")
     _add_shards(parser, "write token shards instead of documents")
     _add_common(parser, "mix")
 
@@ -296,7 +304,11 @@ def _add(
 def _add_against(group: argparse._ActionsContainer, help_text: str, *, required: bool = False) -> None:
     """Adds ``--against`` and ``--against-field``, which select the reference documents."""
     group.add_argument("--against", action="append", required=required, metavar="PATH", help=f"{help_text}; repeatable")
-    group.add_argument("--against-field", metavar="NAMES", help="text columns a,b of --against (default: --field)")
+    group.add_argument(
+        "--against-field",
+        metavar="NAMES",
+        help="comma-separated text columns of the --against files (default: --field)",
+    )
 
 
 def _add_common(parser: Parser, verb: str) -> None:
@@ -305,7 +317,11 @@ def _add_common(parser: Parser, verb: str) -> None:
     output_group = parser.group("output")
     input_group = parser.group("input")
     if verb not in ("shuffle", "extract", "block"):
-        add("--field", metavar="COLUMN", help="the text column, such as page.body, or several a,b (default: text)")
+        add(
+            "--field",
+            metavar="COLUMN",
+            help="the text column, such as page.body, or several with commas (default: text)",
+        )
     if verb != "shuffle":
         add("--by", metavar="COLUMN", help="report the totals for each value of this column")
     if verb in ("dedup", "quality", "decontaminate", "block", "classify", "score"):

@@ -83,11 +83,13 @@ def _settle_shards(arguments: argparse.Namespace) -> None:
         if getattr(arguments, name) is not None and not arguments.writes_tokens:
             raise UsageError(f"--{name.replace('_', '-')} applies to token shards: add --to megatron, nanotron or npy")
     if arguments.writes_tokens and arguments.output is None:
-        raise UsageError("token ids need an output: name a directory for shards, or a file such as train.bin, with -o")
+        raise UsageError(
+            "writing token ids requires an output path: add -o with a directory for shards, or a file such as train.bin"
+        )
     if arguments.writes_tokens and (arguments.reducers is not None or arguments.output_compression != "auto"):
         raise UsageError(
-            "-R and --output-compression do not apply: shards are not compressed, and --shard-tokens determines "
-            "their number: omit these options"
+            "-R and --output-compression do not apply to token shards, which are uncompressed and sized by "
+            "--shard-tokens: omit these options"
         )
 
 
@@ -271,7 +273,10 @@ def _corpus_of(arguments: argparse.Namespace, paths: Sequence[str]) -> Node:
         )
     if arguments.verb == "rewrite" and (arguments.keep_html or arguments.headers):
         if arguments.whole_files or arguments.format not in (None, "warc"):
-            raise UsageError("--keep-html and --headers apply to WARC files: omit them, or --format and --whole-files")
+            raise UsageError(
+                "--keep-html and --headers apply to WARC files, but --format or --whole-files selects another kind "
+                "of input: remove the conflicting option"
+            )
         return sources.extracted(
             paths,
             "warc",
@@ -333,10 +338,12 @@ def _summary(arguments: argparse.Namespace, counters: dict[str, int]) -> str:
     else:
         summary = f"{removed:,} of {total:,} documents {'marked for removal' if arguments.mark else 'removed'}"
         if changed:
-            summary += f", and lines of {changed:,} more"
+            summary += f", and lines removed from {changed:,} more"
     if arguments.mark or not removed + changed:
         return summary
     report_directory = arguments.report or (None if arguments.single else arguments.output)
     return f"{summary}: " + (
-        f"see {shown(os.path.join(report_directory, '_removed.jsonl'))}" if report_directory else "-o DIR lists them"
+        f"see {shown(os.path.join(report_directory, '_removed.jsonl'))}"
+        if report_directory
+        else "rerun with -o DIR for a list"
     )

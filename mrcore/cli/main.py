@@ -238,7 +238,10 @@ def _run(argv: list[str] | None, requests: Requests, run: Perform) -> int:
         if isinstance(error, OSError) and error.errno in (errno.ENOSPC, errno.EDQUOT):
             text = f"no space left: {error.filename or 'on a disk that the command writes to'}: free some space"
             return fail(text, DiskFullError.exit_code, error)
-        text = f"defect: {type(error).__name__}: {error}: run again with -v and report it"
+        text = (
+            f"internal defect: {type(error).__name__}: {error}: run again with -v, and report this bug with the "
+            "traceback"
+        )
         return fail(text, 1, error)
 
 

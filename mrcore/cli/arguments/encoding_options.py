@@ -8,7 +8,7 @@ import argparse
 def add_encoding(group: argparse._ActionsContainer, default: str | None = None) -> None:
     """Adds ``--encoding`` and ``--errors``."""
     encoding_help = "input encoding, such as cp1252, shift_jis or utf-16 (default: utf-8); the output is UTF-8"
-    errors_help = "replace undecodable bytes with U+FFFD, or ignore them (default: fail, but text in UTF-8 keeps them)"
+    errors_help = "replace undecodable bytes with U+FFFD, or ignore them (default: fail, but keep them in UTF-8 text)"
     group.add_argument("--encoding", default=default, metavar="NAME", help=encoding_help)
     group.add_argument("--errors", choices=("strict", "replace", "ignore"), default="strict", help=errors_help)
 

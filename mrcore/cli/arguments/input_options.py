@@ -25,7 +25,7 @@ def add_store(group: argparse._ActionsContainer) -> None:
         "--store",
         action="append",
         metavar="PREFIX,...",
-        help="settings for URLs: s3://b,endpoint=URL,region=R,profile=P,anonymous",
+        help="object store settings, such as s3://b,endpoint=URL,region=R,profile=P,anonymous",
     )
 
 
@@ -83,7 +83,7 @@ def types_of(arguments: argparse.Namespace) -> dict[str, str]:
     for declaration in arguments.type:
         name, _, type_name = declaration.rpartition("=")
         if not name:
-            raise UsageError(f"--type {declaration}: write COLUMN=TYPE, such as amount=float")
+            raise UsageError(f"invalid --type {declaration}: write COLUMN=TYPE, such as amount=float")
         types[name] = type_name
     return types
 

@@ -258,7 +258,7 @@ def number_or_text(text: str) -> int | str:
 def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | None:
     """Validates the cluster options, and returns the cluster to run on, or None for a local job."""
     if arguments.detach and arguments.executor != "cluster":
-        raise UsageError("--detach requires --executor cluster: a local job ends with this process")
+        raise UsageError("--detach requires --executor cluster: a local job cannot continue after this command exits")
     if arguments.executor == "local":
         if arguments.coordinator:
             raise UsageError("--coordinator cannot be used with --executor local: remove one of them")
@@ -266,7 +266,9 @@ def _cluster_of(arguments: argparse.Namespace) -> ClusterPlace | EnginePlace | N
             name = "--hedge" if arguments.replicas is None else "--replicas"
             raise UsageError(f"{name} requires --executor cluster: a local job has no replicas: remove it")
         if arguments.verify_tasks is not None:
-            raise UsageError("--verify-tasks requires --executor cluster: one machine cannot check itself: remove it")
+            raise UsageError(
+                "--verify-tasks requires --executor cluster, because other workers verify each task: remove the option"
+            )
         return None
     if arguments.workers is not None:
         raise UsageError("--workers does not apply to a cluster, whose workers set their own -j: remove it")

@@ -191,7 +191,8 @@ def _header_of(arguments: argparse.Namespace) -> bool | tuple[str, ...] | None:
     if arguments.has_header and (arguments.no_header or arguments.header is not None):
         conflicting_flag = "--no-header" if arguments.no_header else "--header"
         raise UsageError(
-            f"{conflicting_flag} is for files without a header: remove it or --has-header; --skip-lines 1 drops one"
+            f"{conflicting_flag} is for files without a header, and conflicts with --has-header: remove one of them; "
+            "to discard a header line, use --skip-lines 1"
         )
     if arguments.header is not None:
         return tuple(arguments.header.split(","))

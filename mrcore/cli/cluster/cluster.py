@@ -206,6 +206,6 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.distributed.driver.opening import end_job
 
     if not end_job(cluster_at(place_of(arguments)), arguments.name):
-        raise UsageError(f"no job {arguments.name} is running or waiting: 'mrcore cluster show' lists them")
+        raise UsageError(f"no job {arguments.name} is running or waiting: 'mrcore cluster show' lists the jobs")
     write_out(f"job {arguments.name}: cancelled")
     return 0

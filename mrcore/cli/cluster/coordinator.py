@@ -57,7 +57,7 @@ def add_parser(verbs: Commands) -> None:
         help="addresses for workers and drivers, separated by commas (default: 127.0.0.1:7461, or its --peers entry)",
     )
     common.add_argument(
-        "--advertise", metavar="HOST[:PORT]", help="address of its data port (default: --listen host, port 7460)"
+        "--advertise", metavar="HOST[:PORT]", help="address of the data port (default: --listen host, port 7460)"
     )
     common.add_argument("--token-file", metavar="FILE", help="the cluster's tokens; see 'mrcore help token'")
     add_verbose(parser)
@@ -187,7 +187,8 @@ def _group_of(arguments: argparse.Namespace) -> Group | None:
 
     if not arguments.peers or arguments.id is None:
         raise UsageError(
-            "--log raft needs --peers with all coordinators, and --id with this coordinator's position among them"
+            "--log raft needs --peers and --id: list all coordinators in --peers, and give this coordinator's "
+            "position in that list as --id"
         )
     return Group(parse_addresses(arguments.peers, COORDINATOR_PORT), arguments.id, joins=arguments.join)
 
@@ -201,7 +202,7 @@ def run_keys(arguments: argparse.Namespace, closed: set[int]) -> int:
     addresses = parse_addresses(arguments.peers, COORDINATOR_PORT)
     members = make_keys(os.fsencode(arguments.out), addresses, replace=arguments.replace)
     write_note(
-        f"mrcore: the keys are in {arguments.out}: give each coordinator its own coordinator-N.keys, workers "
-        f"worker.keys, and drivers driver.keys; fingerprint {members.fingerprint}"
+        f"mrcore: the keys are in {arguments.out}: give each coordinator its own coordinator-N.keys, give "
+        f"worker.keys to workers, and driver.keys to drivers; fingerprint {members.fingerprint}"
     )
     return 0

@@ -112,7 +112,9 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
             is_in_directory = source.path.startswith(root) if is_url(root) else os.path.isdir(path)
             name = os.fsdecode(os.path.relpath(source.path, root) if is_in_directory else os.path.basename(source.path))
             if name in parts:
-                raise UsageError(f"duplicate file name {name}: pass their parent directory, or rename one")
+                raise UsageError(
+                    f"duplicate file name {name}: pass the common parent directory of both files, or rename one file"
+                )
             if not name.isprintable():  # also catches invalid UTF-8
                 raise UsageError(f"file name is not printable: {shown(source.path)}: rename the file")
             compression = source.packing
@@ -123,7 +125,7 @@ def _parts(paths: Sequence[str], *, all_files: bool) -> list[PartSource]:
         if directory := next((parent for parent in _folders_of(name) if parent in parts), None):
             raise UsageError(f"{directory} is both a file and the directory of {name}: rename one of them")
     if not parts:
-        raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one")
+        raise InputError(f"no files in {', '.join(paths)}: a dataset needs at least one file")
     return list(parts.values())
 
 
@@ -263,7 +265,7 @@ def _told_finding(finding: Finding, wanted_replicas: int) -> str:
         return f"{', '.join(faults)}: repaired"
     faults.append(f"{finding.intact} of {wanted_replicas} replicas are intact")
     if finding.unreachable_on or not finding.damaged_on:
-        remedy = "start the workers that held it, or some on further hosts, and check again"
+        remedy = "start the workers that held this part, or add workers on other hosts, and check again"
     else:
         remedy = "see the workers' logs, and check again" if finding.intact else "write the dataset again"
     return f"{', '.join(faults)}: {remedy}"

@@ -91,7 +91,9 @@ def run_new(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("--name, --expires and --state apply only to service tokens: add --scope SCOPE")
     path = file_to_write(os.fsencode(arguments.token_file or ""))
     make_file(path, replace=arguments.replace)
-    write_note(f"mrcore: the tokens are in {shown(path)}; 'mrcore token show --join' prints what workers need")
+    write_note(
+        f"mrcore: the tokens are in {shown(path)}; 'mrcore token show --join' prints the token that workers need"
+    )
     return 0
 
 

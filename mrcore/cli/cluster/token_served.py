@@ -50,7 +50,9 @@ def run_new(arguments: argparse.Namespace) -> None:
     check_open()
     seconds = None if arguments.expires is None else parse_duration(arguments.expires, "--expires", least=1) / 1e6
     if seconds is not None and seconds > 3e9:
-        raise UsageError(f"--expires {arguments.expires}: write less than 95 years, or omit it")
+        raise UsageError(
+            f"--expires {arguments.expires} is too long: write less than 95 years, or omit the option for no expiry"
+        )
     name = arguments.name or f"{arguments.scope}-{os.urandom(3).hex()}"
     with _transaction(arguments) as db:
         secret = str(access.make_token(db, ON_MACHINE, NewToken(name, arguments.scope, seconds)).token)

@@ -72,7 +72,8 @@ def add_parser(verbs: Commands) -> None:
         "--data-port",
         type=int,
         metavar="PORT",
-        help="port for other workers, the only one it opens (default: $MRCORE_DATA_PORT, or the first free from 7462)",
+        help="the worker's only listening port, used by other workers (default: $MRCORE_DATA_PORT, or the first "
+        "free port from 7462)",
     )
     network.add_argument("--advertise", metavar="HOST[:PORT]", help="address at which others reach the data port")
     network.add_argument("--host", metavar="NAME", help="failure domain of this worker (default: the host name)")

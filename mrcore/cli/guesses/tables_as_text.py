@@ -16,7 +16,7 @@ def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:
     if verb == "sort":
         is_intended = arguments.key or arguments.field_separator or arguments.check or arguments.merge
         if not is_intended and not arguments.record_size:
-            note(f"{path} is sorted as plain lines, with any header among them: {written([known.SORT], [path])}")
+            note(f"{path} is sorted as plain lines, including any header line: {written([known.SORT], [path])}")
     elif arguments.tokenizer != "whitespace" or not isinstance(getattr(arguments, "of", Unstated()), Unstated):
         return
     elif arguments.field is None:
@@ -24,4 +24,4 @@ def note_table_as_text(arguments: argparse.Namespace, path: str) -> None:
         advice = written(known.WITH_TABLE[verb], [*counts, path])
         note(f"{path} is read as plain text, with its header and delimiters, unless --field names a column; {advice}")
     elif verb == "distinct" and arguments.field not in (None, "text"):
-        note(f"the values of {arguments.field!r} are split into words: add --of lines to take each as a whole")
+        note(f"the values of {arguments.field!r} are split into words: add --of lines to count whole values")

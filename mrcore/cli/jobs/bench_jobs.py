@@ -26,7 +26,7 @@ _REFUSED = {
     **dict.fromkeys(("workers", "parallel"), "write -j before --"),
     **dict.fromkeys(("memory", "buffer_size"), "write --memory before --"),
     "tmp": "write --tmp before --",
-    "output": "remove it; outputs are discarded, and -o before -- names the report",
+    "output": "remove it, because the job's output is discarded; to name the report directory, write -o before --",
     **dict.fromkeys(("resume", "dry_run", "follow", "skipped", "check", "files0_from", "store"), "remove it"),
 }
 
@@ -94,7 +94,7 @@ def _standard_jobs(arguments: argparse.Namespace) -> tuple[dict[str, Job], Corpu
     if not os.path.lexists(first) and any(first in verbs for verbs in COMMANDS.values()):
         raise UsageError(f"{first} is a command, not a path: put -- before it")
     if arguments.peer:
-        raise UsageError("--peer needs one job to compare with: name it, as in '-- wordcount corpus/'")
+        raise UsageError("--peer needs one job to compare with: add an mrcore command, as in '-- wordcount corpus/'")
     corpus = Corpus(copied_paths(arguments.paths))
     field = [f"--field={arguments.field or 'text'}"] if arguments.field or corpus.is_table() else []
     commands = _STANDARD if field else _STANDARD + _STANDARD_ON_TEXT
