@@ -108,4 +108,6 @@ def fallback_remark(used: Mapping[str, int]) -> str:
     """
     if "records_fallback" not in used:
         return ""
-    return f"; {used['records_translated']:,} records ran translated, {used['records_fallback']:,} fell back to Python"
+    return (
+        f"; {used['records_translated']:,} records ran as native code, {used['records_fallback']:,} fell back to Python"
+    )

@@ -50,7 +50,10 @@ def text_of_files(arguments: argparse.Namespace) -> Scan:
     if arguments.field is not None:
         return column_of(arguments)
     if arguments.format or {*csv_options_in(arguments)} - _TEXT_OPTIONS or arguments.duplicates != "error":
-        raise UsageError("table options require a text column: add --field COLUMN")
+        raise UsageError(
+            "--format, --duplicates and the CSV options read the input as a table, so they require a text column: "
+            "add --field COLUMN"
+        )
     paths = input_paths(arguments, is_table=False)
     paths.decoding = decoding_in(arguments)
     return Scan(paths, raw=arguments.compression == "none")
@@ -181,14 +184,14 @@ def _of_pairs(pairs: Node, arguments: argparse.Namespace, target: Target) -> tup
     form = arguments.to or (target.format if key_column and target.format in COLUMNAR else "")
     if not form:
         alternative = "--to jsonl" if key_column is None else "--to " + target.format
-        target.check_pairs(f"choose with --to tsv or {alternative}")
+        target.check_pairs(f"choose the format with --to tsv or {alternative}")
     if form in ("", "tsv") or (key_column is None and form == "jsonl"):
         return pairs, form or "tsv"
     if key_column is None:
         remedy = "write --to tsv or --to jsonl"
         if arguments.verb == "run":
             remedy += ", or return rows by calling named()"
-        raise UsageError(f"--to {form} requires rows, but the result is pairs: {remedy}")
+        raise UsageError(f"--to {form} requires rows, but the result is key-value pairs: {remedy}")
     from mrcore.engine.functions.count_rows import CountRow
 
     return Apply(pairs, "map", CountRow(key_column)), form

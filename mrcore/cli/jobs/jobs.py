@@ -91,7 +91,7 @@ def add_parser(verbs: Commands) -> None:
     resume = add_command(actions, "resume [options] JOB", "resume a job on a service", "mrcore jobs resume last")
     resume.set_defaults(run=_run_served)
     for action in (show, logs, cancel, watch, output, resume):
-        action.add_argument("job", metavar="JOB", help="a job ID, a prefix of it or of its last part, or 'last'")
+        action.add_argument("job", metavar="JOB", help="a job ID, a prefix of the ID or of its last part, or 'last'")
     for action in (list_parser, show, logs, cancel, watch, output, resume):
         action.set_defaults(run=_here_or_served(action.get_default("run")))
         action.add_argument("--server", metavar="URL", help="query this service (default: $MRCORE_SERVER)")
@@ -104,12 +104,12 @@ def _here_or_served(run_local: Callable[[argparse.Namespace, set[int]], int]) ->
 
     def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         if not 0 <= getattr(arguments, "wait", 0) < 1e9:  # this also rejects NaN
-            raise UsageError(f"wait out of range: {arguments.wait}: write 0 or more seconds")
+            raise UsageError(f"--wait out of range: {arguments.wait}: write 0 or more seconds")
         if getattr(arguments, "limit", 1) is None:
             is_plain = os.isatty(1) and not (arguments.state or arguments.search or arguments.json)
             arguments.limit = LATEST if is_plain else LISTED
         if getattr(arguments, "limit", 1) < 1:
-            raise UsageError(f"--limit {arguments.limit}: write 1 or more")
+            raise UsageError(f"invalid --limit {arguments.limit}: write 1 or more")
         needs_service = arguments.token_file or getattr(arguments, "keep", False) or getattr(arguments, "output", None)
         is_served = arguments.server or os.environ.get("MRCORE_SERVER") or needs_service
         return (_run_served if is_served or _may_wait(getattr(arguments, "job", "")) else run_local)(arguments, closed)
@@ -177,10 +177,10 @@ def run_list(arguments: argparse.Namespace, closed: set[int]) -> int:
         from mrcore.cli.jobs.jobs_list import print_jobs
 
         if len(jobs) == arguments.limit == LATEST and os.isatty(1):
-            write_note(f"mrcore: the latest {LATEST} jobs: --limit N lists more")
+            write_note(f"mrcore: showing the latest {LATEST} jobs: --limit N lists more")
         print_jobs(["ID", "STATE", "ELAPSED", "WHAT"], [_listed(job) for job in jobs])
     elif words or arguments.state:
-        write_note("mrcore: no such job")
+        write_note("mrcore: no job matches the filter")
     else:
         write_note(f"mrcore: no jobs are recorded in {shown(jobs_folder())}")
     return 0
@@ -221,7 +221,7 @@ def run_cancel(arguments: argparse.Namespace, closed: set[int]) -> int:
     if (state := job.state) == DETACHED:
         return _cancel_detached(job)
     if state != RUNNING:
-        raise UsageError(f"not running: job {job.id}: it {_ENDED[state]}, there is nothing to cancel")
+        raise UsageError(f"job {job.id} is not running: it {_ENDED[state]}, so there is nothing to cancel")
     job.request_cancel()
     deadline = time.monotonic() + arguments.wait
     while (state := job.state) == RUNNING and time.monotonic() < deadline:
@@ -247,7 +247,7 @@ def _cancel_detached(job: StoredJob) -> int:
         str(status.get("pin", "")),
     )
     if not end_job(cluster_at(place), str(status.get("cluster_job"))):
-        raise UsageError(f"not running: job {job.id}: the cluster no longer has it")
+        raise UsageError(f"job {job.id} is not running: the cluster no longer has it")
     job.request_cancel()
     write_out(f"job {job.id}: {job.state}")
     return 0

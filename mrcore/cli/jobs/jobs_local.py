@@ -66,5 +66,7 @@ def _print_objects(url: bytes) -> None:
     parts = None if manifest is None else parse_parts(read_small(manifest, BYTES_MAX))
     for file in [url] if parts is None else [os.path.join(url, part.file.encode()) for part in parts]:
         if (stored_object := object_at(file)) is None:
-            raise InputError(f"the output is gone: {shown(file)}: add the job's --store, or run the job again")
+            raise InputError(
+                f"the output is gone: {shown(file)}: pass the --store settings that the job used, or run the job again"
+            )
         write_pieces(pieces_of(stored_object))

@@ -49,7 +49,7 @@ def print_logs(job: StoredJob, task: str | None, *, failed: bool) -> None:
         matches_task = _matcher(task, replay)
         attempts = [attempt for attempt in attempts if matches_task(attempt)]
         if not attempts:
-            raise UsageError(f"no task {shown(task)}: job {job.id}: {_tasks_there_are(replay)}")
+            raise UsageError(f"no task {shown(task)} in job {job.id}: {_tasks_there_are(replay)}")
     if failed:
         has_ended = job.state != "running"
         attempts = [

@@ -115,7 +115,7 @@ def _list(client: Client, arguments: argparse.Namespace) -> None:
         ]
         print_jobs(["ID", "STATE", "ELAPSED", "OWNER", "WHAT"], rows)
     else:
-        write_note(f"mrcore: no such job at {client.url}")
+        write_note(f"mrcore: no jobs found at {client.url}")
 
 
 def _state(job: Job) -> str:
@@ -158,7 +158,7 @@ def _lines(job: JobDetail) -> list[str]:
 def _cancel(handle: ServedHandle, arguments: argparse.Namespace) -> int:
     """Cancels a job and waits for it to end. Returns 1 if it is still running after ``--wait``, otherwise 0."""
     if (state := handle.status) not in (*LIVE, "detached"):
-        raise UsageError(f"not running: job {handle.id}: it is {state}, there is nothing to cancel")
+        raise UsageError(f"job {handle.id} is not running: its state is {state}, so there is nothing to cancel")
     handle.cancel(keep=arguments.keep)
     for _ in handle.states(arguments.wait):
         pass

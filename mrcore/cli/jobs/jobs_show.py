@@ -34,7 +34,14 @@ def describe(job: StoredJob) -> dict[str, Any]:
     slowest = sorted(replay.attempts, key=lambda attempt: attempt.start_ns - attempt.end_ns)[:SLOWEST]
     counters = status.get("counters")
     errors = collections.Counter(attempt.error for attempt in replay.attempts if attempt.error)
-    damage = [*job.damage, *([f"not all was written: {status['history_error']}"] if "history_error" in status else [])]
+    damage = [
+        *job.damage,
+        *(
+            [f"part of the job's history could not be written: {status['history_error']}"]
+            if "history_error" in status
+            else []
+        ),
+    ]
     return {
         "id": job.id,
         "state": summary.state,
@@ -50,7 +57,8 @@ def describe(job: StoredJob) -> dict[str, Any]:
         "evictions": [note.text for attempt in replay.attempts for note in attempt.notes if note.kind == "evicted"],
         "counters": counters if isinstance(counters, dict) else replay.counters,
         "status": {name: value for name, value in status.items() if name not in _PLACED},
-        "damage": damage + (["events past the limit of a record were left out"] if replay.left_out else []),
+        "damage": damage
+        + (["the job's history reached its size limit, so some events were left out"] if replay.left_out else []),
     }
 
 

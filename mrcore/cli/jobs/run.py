@@ -135,14 +135,16 @@ def _corpus_sink_and_graph(
 
     nodes = walk(job.plan)
     if not any(isinstance(node, Curate) for node in nodes):
-        raise UsageError(f"--like-input needs a corpus step such as dedup(), but {job.name} has none: remove it")
+        raise UsageError(
+            f"--like-input needs a corpus step such as dedup(), but {job.name} has none: remove --like-input"
+        )
     if arguments.to or arguments.verify or names_server(arguments.output):
         if arguments.to:
             conflict = "--to"
         elif arguments.verify:
             conflict = "--verify"
         else:
-            conflict = "a server as output"
+            conflict = "output to a topic or a database"
         raise UsageError(f"--like-input cannot be combined with {conflict}: remove one of them")
     sink = sink_of(arguments, stdout)
     if sink is not None and any(isinstance(getattr(node, "form", None), Columnar) for node in nodes):
@@ -259,7 +261,9 @@ def _adapted(job: LoadedJob, arguments: argparse.Namespace) -> LoadedJob:
     from mrcore.plan.rewrite.raw_texts import all_files, raw
 
     if not job.plan.is_bounded:
-        raise UsageError(f"{job.name} reads with follow=True: remove that, or use 'mrcore stream run'")
+        raise UsageError(
+            f"{job.name} reads with follow=True: remove follow=True to run a batch job, or use 'mrcore stream run'"
+        )
     if job.end is not None:
         _check_own_sink(job.name, arguments)
         return job
@@ -291,7 +295,9 @@ def _check_own_sink(name: str, arguments: argparse.Namespace) -> None:
         "--like-input": getattr(arguments, "like_input", False),
     }
     if flag := next((flag for flag, value in flags.items() if value), None):
-        raise UsageError(f"{name} returns a sink, to which {flag} does not apply: remove it, or return a dataset")
+        raise UsageError(
+            f"{name} returns a sink, to which {flag} does not apply: remove the option, or return a dataset"
+        )
 
 
 def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_only: bool) -> LoadedJob:
@@ -303,16 +309,18 @@ def _job_of(result: object, name: str, inputs: tuple[str | bytes, ...], is_map_o
     from mrcore.plan.options import TaskResources
 
     if is_map_only and isinstance(result, Dataset | Sink):
-        raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove it")
+        raise UsageError(f"--reducers 0 is for a MapReduce class, but {name} is a function: remove the option")
     if isinstance(result, Sink) and getattr((end := resolved(result)).stream_end or end.place(), "is_external", False):
         return LoadedJob(end.end, name, TaskResources(), end, result)
     if isinstance(result, MapReduce):
         if names_server(*map(os.fsdecode, inputs)):
-            raise UsageError(f"a MapReduce class cannot read a topic: replace {name} with a function and read_kafka()")
+            raise UsageError(
+                f"a MapReduce class cannot read a topic: replace {name} with a function that calls read_kafka()"
+            )
         return LoadedJob(plan_of(result, inputs, is_map_only=is_map_only), type(result).__name__, resources_of(result))
     if isinstance(result, Dataset):
         return LoadedJob(result.plan, name, TaskResources(), made=result)
-    raise UsageError(f"{name} returned {type(result).__name__}: return a dataset that has not been run")
+    raise UsageError(f"{name} returned {type(result).__name__}, not a dataset: return a dataset that has not been run")
 
 
 def make_job(
@@ -346,7 +354,10 @@ def make_job(
     definition = _find(module, name, path, is_default)
     is_job = not name or name in _names(module) or (isinstance(definition, type) and is_default(definition))
     if getattr(arguments, "is_distrusted", False) and not is_job:
-        raise UsageError(f"{name} is not a job: {shown(path)} has {', '.join(_names(module)) or 'none'}: name one")
+        raise UsageError(
+            f"{name} is not a job: name a class or function defined in {shown(path)}, which has "
+            f"{', '.join(_names(module)) or 'none'}"
+        )
     name = getattr(definition, "__name__", name)
     with UserCode(lambda: f"while {name} of {shown(path)} was called"):
         try:
@@ -385,7 +396,7 @@ def _module_of(arguments: argparse.Namespace, *, wants_class: bool = False) -> t
         raise InputError(f"cannot read: {shown(path)}: no such file: name a Python file with a job in it")
     has_name = not path.startswith("/dev/fd/") and not is_stream(os.fsencode(path))
     if has_name and not path.endswith(".py"):
-        remedy = "name one that ends in .py"
+        remedy = "name a file that ends in .py"
         if wants_class and os.access(path, os.X_OK):
             from mrcore.dataflow.diagnostics.foreign_jobs import streaming_remedy
 
@@ -475,7 +486,7 @@ def _find(module: ModuleType, name: str, path: str, is_default: Callable[[object
     file = shown(path)
     names = [name for name, value in vars(module).items() if any(value is job for job in jobs)] or _names(module)
     if not names:
-        raise UsageError(f"no job: {file} has no class or function: write one, as 'mrcore help run' says")
+        raise UsageError(f"no job: {file} has no class or function: see 'mrcore help run' for how to write a job")
     if len(names) == 1:
         raise UsageError(f"no default job: {file} has only {names[0]}: write {file}:{names[0]} to run that")
     # The function that builds the dataset is usually defined after its helpers.

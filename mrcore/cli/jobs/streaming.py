@@ -50,7 +50,9 @@ _REFUSED = {
     "-tokenCacheFile": "see --store for the credentials of stores",
     "-lazyOutput": "each partition gets its part file, even if that is empty",
     "-background": "end the command line with &, or use --detach on a cluster",
-    **dict.fromkeys(("-mapdebug", "-reducedebug"), "the error has the last lines of the program's log"),
+    **dict.fromkeys(
+        ("-mapdebug", "-reducedebug"), "the error message already shows the last lines of the program's log"
+    ),
 }
 # Unsupported options that are ignored when they have these values.
 _HARMLESS = (("-fs", "local"), ("-fs", "file:///"), ("-jt", "local"), ("-io", "text"))

@@ -43,7 +43,7 @@ def run_streaming(arguments: argparse.Namespace) -> None:
     job = configuration.job_of(programs, properties)
     if job.lines_per_map and arguments.inputformat is None:
         raise properties.error(
-            configuration.INPUT_FORMAT, "Hadoop Streaming ignores it: name the class with -inputformat"
+            configuration.INPUT_FORMAT, "Hadoop Streaming ignores this property: name the class with -inputformat"
         )
     if job.lines_per_map and arguments.split is not None:
         raise UsageError(f"NLineInputFormat splits by lines: replace --split by -D {LINES_PER_MAP}=N")

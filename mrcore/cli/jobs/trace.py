@@ -81,7 +81,9 @@ def _check_target(path: bytes, *, overwrite: bool) -> None:
     if not overwrite:
         raise OutputExistsError(f"output exists: {shown(path)}: name another file, or replace it with --overwrite")
     if not os.path.isfile(path):  # a rename would replace a device
-        raise OutputExistsError(f"output is not a regular file: {shown(path)}: write to it with > instead")
+        raise OutputExistsError(
+            f"output is not a regular file: {shown(path)}: redirect standard output to it with > instead"
+        )
 
 
 def _write_object(url: bytes, pieces: Iterable[bytes], overwrite: bool) -> None:

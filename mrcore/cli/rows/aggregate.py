@@ -243,6 +243,6 @@ def _no_aggregate(name: str, column: str) -> UsageError:
         column = call[3].strip("*")
     function = OUR_NAMES.get(function, function)
     if function in AGGREGATES:
-        return UsageError(f"no aggregate {name!r}: write {function}{':' if column else ''}{column}")
-    choices = f"there are {', '.join(AGGREGATES)}"
-    return UsageError(f"no aggregate {name!r}{did_you_mean(function, AGGREGATES, choices)}")
+        return UsageError(f"unknown aggregate {name!r}: write {function}{':' if column else ''}{column}")
+    choices = f"choose one of {', '.join(AGGREGATES)}"
+    return UsageError(f"unknown aggregate {name!r}{did_you_mean(function, AGGREGATES, choices)}")

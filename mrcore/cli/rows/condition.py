@@ -245,7 +245,7 @@ class _Parser:
         """Calls ``parse`` one nesting level deeper, and enforces the depth limit."""
         self._depth += 1
         if self._depth > DEPTH_MAX:
-            raise self._error(self._next, f"it is nested more than {DEPTH_MAX} deep: simplify it")
+            raise self._error(self._next, f"the condition is nested more than {DEPTH_MAX} levels deep: simplify it")
         expression = parse()
         self._depth -= 1
         return expression
@@ -278,7 +278,9 @@ class _Parser:
         """Returns the error for an unexpected next token, with a hint for common mistakes."""
         token = self._next
         if token.text in ("'", '"', "`"):
-            return self._error(token, "the quote is not closed: close it, and write a quote inside it twice")
+            return self._error(
+                token, "the quote is not closed: add the closing quote, and double any quote inside the text"
+            )
         if token.text == "$":  # as in awk and Miller
             return self._error(token, f"expected {expected}: write the name of a column without $")
         suggestion = f": write '{_INSTEAD[token.text]}'" if token.text in _INSTEAD else ""
@@ -302,4 +304,4 @@ class _Parser:
         """Returns a UsageError that gives the position of ``token`` and quotes the condition from there."""
         rest = self._text[token.at :]
         place = f"character {token.at + 1} ({rest[:QUOTED_MAX]}{'...' if len(rest) > QUOTED_MAX else ''})"
-        return UsageError(f"invalid --where at {place if rest else 'its end'}: {problem}")
+        return UsageError(f"invalid --where at {place if rest else 'the end of the condition'}: {problem}")

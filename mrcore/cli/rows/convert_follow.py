@@ -20,7 +20,7 @@ _NAMES_SHOWN = 20
 def check_copy(arguments: argparse.Namespace) -> None:
     """Rejects the inputs and options that ``convert`` does not support with ``--follow``."""
     if not names_server(*arguments.paths):
-        remedy = "name one as kafka://HOST:PORT/TOPIC; to follow files, use 'mrcore stream run'"
+        remedy = "name a topic as kafka://HOST:PORT/TOPIC; to follow files, use 'mrcore stream run'"
         raise UsageError(f"convert --follow reads only topics: {remedy}")
     if flag := needs_all_rows(arguments):
         raise UsageError(f"{flag} cannot be used with --follow, whose input has no end: remove one of them")

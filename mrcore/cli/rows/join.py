@@ -64,7 +64,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError(f"join requires two paths, got {len(arguments.paths)}: {remedy}")
     has_separate_keys = bool(arguments.left_on) or bool(arguments.right_on)
     if bool(arguments.on) == has_separate_keys or len(arguments.left_on) != len(arguments.right_on):
-        raise UsageError("join needs a key: write --on COLUMN, or equally many --left-on and --right-on")
+        raise UsageError("join needs a key: write --on COLUMN, or the same number of --left-on and --right-on options")
     if arguments.schema:
         raise UsageError("join does not accept --schema, which describes one input: write --type COLUMN=TYPE")
     left, right = _tables(arguments)

@@ -28,7 +28,7 @@ conditions (--where), as in SQL:
   functions: abs length lower upper date year month day hour minute
 """
 STEPS_HELP = f"""\
-Row options apply in this order, wherever they stand: --where, --select, --unique, --sort, --sample. All but --sort keep
+Row options apply in the following fixed order: --where, --select, --unique, --sort, --sample. All but --sort keep
 the order of the rows. --sort is stable, and null is its smallest value. A sample depends on the seed and the input, but
 not on the workers.
 
@@ -71,7 +71,7 @@ def check_row_steps(arguments: argparse.Namespace) -> None:
     if arguments.sample is not None:
         sample_size(arguments.sample)
     elif arguments.seed is not None:
-        raise UsageError("--seed applies only to a sample: add --sample N, or remove it")
+        raise UsageError("--seed applies only to a sample: add --sample N, or remove --seed")
 
 
 def needs_all_rows(arguments: argparse.Namespace) -> str:

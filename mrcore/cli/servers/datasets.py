@@ -66,7 +66,9 @@ def text_of_topics(arguments: argparse.Namespace) -> Node:
 
     if arguments.field is None:
         if arguments.format not in (None, "text") or arguments.registry is not None:
-            raise UsageError("table options require a text column: add --field COLUMN")
+            raise UsageError(
+                "--format and --registry read the topic as a table, so they require a text column: add --field COLUMN"
+            )
         return read_topics(arguments, as_bytes=True).field("value").plan
     rows = read_topics(arguments)
     types = {column.name: column.type for column in fields_of(rows.plan) or ()}

@@ -85,7 +85,7 @@ def _check_place(command: str, action: argparse.Action, url: str, arguments: arg
         name = "".join(action.option_strings[-1:]) or action.metavar
         raise UsageError(f"{name} cannot be {_NOUNS[kind]}: {shown(url)}: name a path")
     if kind == POSTGRES:
-        remedy = "to write there, put -o before it; to read a table, export it with psql's \\copy"
+        remedy = "to write to the database, put -o before the URL; to read a table, export it with psql's \\copy"
         raise UsageError(f"a database can only be an output: {shown(url)}: {remedy}")
     if "metadata_prefix" not in arguments and "format_flag" not in arguments:
         remedy = f"copy it to a file first, with 'mrcore convert -o FILE {shown(url)}'"
@@ -105,7 +105,10 @@ def _check_input(arguments: argparse.Namespace) -> None:
         if len(topics) < len(arguments.paths):
             raise UsageError("a topic and files cannot be one input: run a command for each, or use union() in Python")
         if other := next((topic for topic in topics if sorted(topic.brokers) != sorted(topics[0].brokers)), None):
-            raise UsageError(f"the topics of one input need the same brokers: {topics[0]} and {other}: correct one")
+            raise UsageError(
+                f"all input topics need the same brokers, but those of {topics[0]} and {other} differ: correct one "
+                "of the URLs"
+            )
     if len(topics) == len(arguments.paths):
         _check_format(arguments)
     if arguments.registry is not None and arguments.format not in (None, "avro"):
@@ -123,7 +126,7 @@ def _check_format(arguments: argparse.Namespace) -> None:
     if arguments.format not in (None, "jsonl", "csv", *MESSAGE_FORMATS):
         raise UsageError(f"--format {arguments.format} applies only to files: write jsonl, csv, text or avro")
     if arguments.delimiter is not None and arguments.format != "csv":
-        raise UsageError("--delimiter applies only to CSV: add --format csv, or remove it")
+        raise UsageError("--delimiter applies only to CSV: add --format csv, or remove --delimiter")
 
 
 def _check_output(arguments: argparse.Namespace) -> None:
@@ -154,7 +157,7 @@ def _check_output(arguments: argparse.Namespace) -> None:
             )
         return
     if database_url(arguments.output).below or arguments.table is None:
-        raise UsageError(f"a database needs the name of a table: write -o {DATABASE_FORM} --table NAME")
+        raise UsageError(f"writing to a database needs the name of a table: write -o {DATABASE_FORM} --table NAME")
     if form is not None:
         raise UsageError(f"{arguments.format_flag} does not apply to a database: remove it")
 

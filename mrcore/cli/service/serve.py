@@ -81,10 +81,12 @@ def add_parser(verbs: Commands) -> None:
         action="append",
         default=[],
         metavar="NAME[:PORT]",
-        help="a reverse proxy that terminates TLS",
+        help="host name of a reverse proxy that terminates TLS",
     )
     jobs.add_argument("--jobs-dir", metavar="DIR", help="directory of job files that submissions may name")
-    jobs.add_argument("--no-bundles", action="store_true", help="reject uploaded code, score, rewrite and streaming")
+    jobs.add_argument(
+        "--no-bundles", action="store_true", help="reject uploaded code, and the commands score, rewrite and streaming"
+    )
     jobs.add_argument("--coordinator", metavar="HOST[:PORT]", help="run jobs on this cluster")
     jobs.add_argument("--token-file", metavar="FILE", help="file with the cluster's submit token")
     limits.add_argument("--running", type=int, default=2, metavar="N", help="concurrent jobs (default: 2)")
@@ -128,7 +130,9 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     use_state(arguments)
     address, *extra_addresses = parse_addresses(arguments.listen, PORT)
     if extra_addresses or (arguments.tls_cert is None) != (arguments.tls_key is None):
-        raise UsageError("give one --listen address, and both or neither of --tls-cert and --tls-key")
+        raise UsageError(
+            "invalid network options: give one --listen address, and both or neither of --tls-cert and --tls-key"
+        )
     endpoint = resolve(address)[0]
     settings = _settings(arguments, address)
     if not endpoint.is_loopback and not settings.is_secure:
@@ -181,13 +185,16 @@ def _settings(arguments: argparse.Namespace, address: Address) -> Settings:
 
     for name in ("running", "queued", "rate", "keep_jobs"):
         if not 0 < getattr(arguments, name) < 1e9:
-            raise UsageError(f"--{name.replace('_', '-')} {getattr(arguments, name)}: write a number above 0")
+            raise UsageError(
+                f"invalid --{name.replace('_', '-')} {getattr(arguments, name)}: write a number above 0 and below "
+                "1,000,000,000"
+            )
     for flag, number in (("--streams", arguments.streams), ("--max-restarts", arguments.max_restarts)):
         if number < 0:
-            raise UsageError(f"{flag} {number}: write a number above 0, or 0 for none")
+            raise UsageError(f"invalid {flag} {number}: write a number above 0, or 0 for none")
     for name in (*arguments.host, *arguments.behind_proxy):
         if "/" in name or "*" in name or not name:
-            raise UsageError(f"invalid host name: {shown(name)}: write one such as jobs.example.org")
+            raise UsageError(f"invalid host name: {shown(name)}: write a name such as jobs.example.org")
     listen_host = f"[{address.host}]" if ":" in address.host else address.host
     hosts = [*arguments.host, *([] if address.host in ("0.0.0.0", "::") else [listen_host])]
     return Settings(

@@ -137,8 +137,8 @@ def grammar() -> Grammar:
             check_follows(arguments)
         properties = (*arguments.properties, *arguments.jobconf) if arguments.verb == "streaming" else ()
         if without_values(properties) != properties:
-            problem = "a property looks like a secret, which all viewers could read"
-            raise UsageError(f"{problem}: remove it, or give its value to the programs as a variable")
+            problem = "a Hadoop property looks like a secret, and anyone who can view the job could read it"
+            raise UsageError(f"{problem}: remove it, or give its value to the programs as an environment variable")
         return list(arguments.paths)
 
     return Grammar(verbs, check, streams, fields, tuple(COMMANDS["corpora"]))

@@ -36,8 +36,8 @@ class StreamInStore:
         UsageError: there is no stream state at the URL.
     """
 
-    def __init__(self, given: str) -> None:
-        self.url = state_url(given)
+    def __init__(self, url: str) -> None:
+        self.url = state_url(url)
         self._contents = read_contents(self.url)
         if not self._contents.identity:
             raise UsageError(f"no stream state found: {shown(self.url)}: check the URL")
@@ -105,6 +105,6 @@ class StreamInStore:
         """Raises UsageError if the lease holder is not one of this user's processes on this machine."""
         if self.status == "held":
             raise UsageError(
-                f"cannot reach the stream from here: {shown(self.url)}: its last holder is {self.holder}: if that "
-                "process is still running, repeat the command on its machine, as its user"
+                f"cannot reach the stream from here: {shown(self.url)}: it was last run by {self.holder}: if that "
+                "process is still running, repeat the command on the same machine, as the same user"
             )

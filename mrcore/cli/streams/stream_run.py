@@ -50,7 +50,11 @@ def add_run(actions: Commands) -> None:
     output = parser.group("output")
     common.add_argument("--state", metavar="DIR", required=True, help="checkpoint directory or URL, to resume from")
     common.add_argument("-o", "--output", metavar="DIR", help="directory, topic or database to write the dataset to")
-    common.add_argument("--drain", action="store_true", help="read existing input, close all windows, end permanently")
+    common.add_argument(
+        "--drain",
+        action="store_true",
+        help="read the existing input, close all windows, and end the stream permanently",
+    )
     common.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: 1)")
     common.add_argument("--memory", metavar="SIZE", help="total memory budget (default: 256 MiB)")
     common.add_argument("-q", "--quiet", action="store_true", help="show no progress")
@@ -110,14 +114,17 @@ def _end_of(result: object, name: str, arguments: argparse.Namespace) -> Sink:
         if arguments.output is not None:
             raise UsageError(f"{name} returns a sink with its own output: remove -o, or return a dataset")
         if arguments.escape_formulas or arguments.output_compression != "auto":
-            remedy = "remove the flag, and pass escape_formulas= or compression= to the sink"
+            remedy = (
+                "remove --escape-formulas and --output-compression, and pass escape_formulas= or compression= to "
+                "the sink"
+            )
             raise UsageError(f"{name} returns a sink with its own output options: {remedy}")
         if arguments.format is not None and arguments.format != getattr(result.end, "format", "").replace(
             "tabs", "tsv"
         ):
             write_note(f"mrcore: note: --format has no effect, because {name} returns a sink with its own format")
     elif not isinstance(result, Dataset):
-        problem = f"{name} returned {type(result).__name__}"
+        problem = f"{name} returned {type(result).__name__}, which cannot run as a stream"
         raise UsageError(f"{problem}: return a dataset, or a sink created with run=False")
     elif arguments.output in (None, "", "-"):
         raise UsageError("the stream has no output: name a directory with -o")

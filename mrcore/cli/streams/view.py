@@ -40,7 +40,8 @@ def add_parser(verbs: Commands) -> None:
         "get [options] VIEW [KEY ...]",
         "look up rows by key, prefix or rank",
         _GET,
-        "The exit status is 1 if KEY is not found. The answer's version, cut and watermark go to standard error.",
+        "The exit status is 1 if KEY is not found. The view's version, cut (the last epoch in its batch part) and "
+        "watermark go to standard error.",
     )
     get.set_defaults(run=run_get)
     for action in (show, get):

@@ -47,7 +47,9 @@ def add_rebuild(actions: Commands) -> None:
     parser.add_argument("--views", action="append", metavar="DIR", help="search path (default: . and views)")
     parser.add_argument("--state", metavar="DIR", help="the stream's state (default: recorded in the view)")
     parser.add_argument("--name", metavar="NAME", help="view name, if the stream has several or there is no stream")
-    parser.add_argument("--overwrite", action="store_true", help="replace a view of another name or stream")
+    parser.add_argument(
+        "--overwrite", action="store_true", help="replace a view that has a different name or belongs to another stream"
+    )
     parser.add_argument("-j", "--workers", type=int, metavar="N", help="worker processes (default: cores)")
     parser.add_argument("--memory", metavar="SIZE", help="total memory budget (default: half of available)")
     parser.add_argument("-q", "--quiet", action="store_true", help="do not report new versions")
@@ -71,7 +73,7 @@ def find_view(arguments: argparse.Namespace, *, may_be_new: bool = False) -> byt
     matches = directories_by_name.get(arguments.view, [path] if may_be_new else [])
     if not matches:
         remedy = did_you_mean(arguments.view, directories_by_name) or ": name its directory, or add --views DIR"
-        raise InputError(f"no view: {shown(arguments.view)}{remedy}")
+        raise InputError(f"no such view: {shown(arguments.view)}{remedy}")
     if len(matches) > 1:
         raise UsageError(f"ambiguous view name: {', '.join(map(shown, matches))}: name one of these directories")
     return matches[0]
@@ -137,7 +139,8 @@ def _stream_of(arguments: argparse.Namespace, folder: bytes) -> tuple[bytes, str
     current = read_current(folder)
     if current is None or current.stream is None:
         raise UsageError(
-            f"the view has no stream: {shown(folder)}: name one with --state, or a JOB.py that does not follow files"
+            f"the view has no stream: {shown(folder)}: pass a stream's state directory with --state, or name a "
+            "JOB.py that does not follow files"
         )
     return os.fsencode(current.stream.state), arguments.name or current.name
 
@@ -158,7 +161,7 @@ def _dataset_of_file(arguments: argparse.Namespace, folder: bytes) -> Dataset[An
         if isinstance(made, Sink):  # a stream's function may return a sink: use its input
             return Dataset(made.end.inputs[0])
         if not isinstance(made, Dataset):
-            raise UsageError(f"{name} returned {type(made).__name__}: return a dataset")
+            raise UsageError(f"{name} must return a dataset, but returned {type(made).__name__}")
         return made
 
     state = None

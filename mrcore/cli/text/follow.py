@@ -52,7 +52,7 @@ def add_follow(parser: Parser, *, counts: bool = True) -> None:
     else:
         group.add_argument("--follow", action="store_true", help="copy the messages of a topic as they arrive")
     group.add_argument("--state", metavar="DIR", help="checkpoint directory or URL, to resume after a restart")
-    group.add_argument("--drain", action="store_true", help="read existing input, and end permanently")
+    group.add_argument("--drain", action="store_true", help="read the existing input, then end the stream permanently")
     add_stream_options(group)
     add_consumer_group(parser)
 
@@ -62,7 +62,7 @@ def check_follows(arguments: argparse.Namespace) -> bool:
     if not arguments.follow:
         for name in ("every", "state", "drain", *stream_options_of(arguments)):
             if getattr(arguments, name, None) not in (None, False) and name not in _OF_JOBS:
-                remedy = "add --follow, or remove it"
+                remedy = "add --follow, or remove the option"
                 raise UsageError(f"{flag_of(name)} applies only to streams: {remedy}")
         return False
     is_copy = "every" not in arguments
@@ -73,7 +73,7 @@ def check_follows(arguments: argparse.Namespace) -> bool:
     if arguments.output is not None and arguments.state is None:
         raise UsageError("-o with --follow requires a checkpoint directory: add --state DIR")
     if arguments.tmp is not None and arguments.state is not None:
-        note("--tmp has no effect with --state, which holds all files of the stream: remove it")
+        note("--tmp has no effect with --state, which holds all files of the stream: remove --tmp")
     if arguments.progress == "on":
         note("--progress has no effect with --follow: 'mrcore stream show STATE' shows a stream's progress")
     return True
