@@ -49,11 +49,11 @@ def check_registry(url: str) -> None:
     """Raises UsageError unless ``url`` is a valid schema registry URL without credentials or a query."""
     if "@" in url or "?" in url:
         raise UsageError(
-            "the URL of a registry takes no user, password or query, because others can see a command's arguments: put "
+            "a schema registry URL takes no user, password or query, because others can see a command's arguments: put "
             f"schema.registry.url=URL and basic.auth.user.info=USER:PASSWORD {IN_KAFKA_CONFIG}"
         )
     if not re.fullmatch(rf"https?://{_HOST}(/[\w./~-]*)?", url, re.ASCII):
-        raise UsageError(f"invalid URL of a registry: {shown(url)}: write one such as http://localhost:8081")
+        raise UsageError(f"invalid schema registry URL: {shown(url)}: write one such as http://localhost:8081")
 
 
 class TopicUrl(NamedTuple):
@@ -79,12 +79,12 @@ def topic_url(url: str, *, needs_topic: bool = True) -> TopicUrl:
     for host in hosts.split(","):
         match = re.fullmatch(_HOST, host)
         if match is None or not 0 < (port := int(match[2] or _KAFKA_PORT)) < 1 << 16:
-            raise UsageError(f"invalid address of a broker: {shown(url)}: write {TOPIC_FORM}")
+            raise UsageError(f"invalid broker address: {shown(url)}: write {TOPIC_FORM}")
         brokers.append(f"{match[1].lower()}:{port}")
     if not topic and needs_topic:
         raise UsageError(f"the URL names no topic: {shown(url)}: write {TOPIC_FORM}")
     if topic and not re.fullmatch(_TOPIC, topic):
-        raise UsageError(f"invalid name of a topic: {shown(url)}: write up to 249 letters, digits, '.', '_' and '-'")
+        raise UsageError(f"invalid topic name: {shown(url)}: write up to 249 letters, digits, '.', '_' and '-'")
     return TopicUrl(tuple(dict.fromkeys(brokers)), topic)
 
 
@@ -119,5 +119,5 @@ def database_url(url: str) -> DatabaseUrl:
     user, _, hosts = authority.rpartition("@")
     database, _, below = path.partition("/")
     if "@" in user + path + query or not url.isprintable():
-        raise UsageError(f"invalid URL of a database: write {DATABASE_FORM}, with special characters percent-encoded")
+        raise UsageError(f"invalid database URL: write {DATABASE_FORM}, with special characters percent-encoded")
     return DatabaseUrl(user, hosts, database, below, query)

@@ -96,7 +96,8 @@ class Machine:
         if row < 0:
             table = self.table
             raise AssertionError(
-                f"invalid state transition: a {table.name} that is {table.states[state]} was {table.events[event]}"
+                f"invalid state transition: a {table.name} in state {table.states[state]} does not accept the event "
+                f"{table.events[event]}"
             )
         self.fired[row] += 1
         return self._targets[row]

@@ -42,7 +42,7 @@ def render(error: Exception) -> list[str]:
             len(function_frames) == len(user_frames) <= FRAMES_MAX and user_traceback.count(_HEADING) == 1
         )
         message = message.replace(
-            ": see its traceback", "" if shows_all_frames else ": its user_traceback has all frames"
+            ": see its traceback", "" if shows_all_frames else ": the error's user_traceback has all frames"
         )
     return [*lines, f"{type(error).__name__}: {message}", *notes]
 

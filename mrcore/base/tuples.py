@@ -64,7 +64,10 @@ else:
             fields = tuple(namespace.get("__annotations__", ()))
             defaults = {field: namespace[field] for field in fields if field in namespace}
             if len(bases) > 1 or tuple(defaults) != fields[len(fields) - len(defaults) :]:
-                raise TypeError(f"{name} has another base class, or a required field after an optional one")
+                raise TypeError(
+                    f"the named tuple {name} must not have a second base class, or a required field after an "
+                    "optional one"
+                )
             code, getters = _template(len(fields))
             code = code.replace(co_varnames=("_cls", *fields))
             new = types.FunctionType(code, {"new": tuple.__new__}, "__new__", tuple(defaults.values()))

@@ -93,7 +93,7 @@ def refuse_folded(path: str) -> None:
     """Raises UsageError for a URL whose ``//`` was collapsed to ``/``, for example by ``os.path.normpath``."""
     if ":/" in path and (url := re.sub(_FOLDED, r"\1://", path)) != path:
         remedy = f"write {shown(without_secrets(url))}; for a local directory of that name, put ./ before it"
-        raise UsageError(f"a URL needs two slashes: {remedy}")
+        raise UsageError(f"a URL needs two slashes after its scheme: {remedy}")
 
 
 def unfolded(path: str | bytes | os.PathLike[str]) -> str | bytes:
@@ -126,15 +126,19 @@ def checked_url(path: str | bytes, what: str) -> str:
     if "::" in scheme:
         problem = "chained URLs are not supported: name the object itself"
     elif re.search(_PASSWORD, root):
-        problem = "it contains a password, which others could see: pass that in the options of mr.configure_store()"
+        problem = (
+            "it contains a password, which others could see: pass the password in the options of mr.configure_store()"
+        )
     elif not is_http(url) and has_secret(url):
-        problem = "it contains a signature: remove that, and put it into the environment, as in AZURE_STORAGE_SAS_TOKEN"
+        problem = (
+            "it contains a signature: move the signature to an environment variable, such as AZURE_STORAGE_SAS_TOKEN"
+        )
     elif not url.isprintable() and re.search(r"[\0-\x1f\x7f\ud800-\udfff]", url):
         problem = "it contains a control character, or is not UTF-8: rename the object"
     elif root.endswith("://") and scheme.lower() != "hdfs":
         problem = f"it names no bucket or host: write {root}NAME/PATH"
     elif not is_http(url) and key and not {"", ".", ".."}.isdisjoint(key.removesuffix("/").split("/")):
-        problem = "it contains //, . or .. as a name: remove that"
+        problem = "its path contains '//', or a component '.' or '..': write the path without them"
     else:
         return url
     raise UsageError(f"invalid {what} URL: {shown(without_secrets(url))}: {problem}")
@@ -150,5 +154,5 @@ def refuse_url(path: str | bytes | os.PathLike[str], what: str = "path") -> None
         scheme = text.partition("://")[0]
         key = split_url(text)[1]
         remedy = f"use the plain path: /{shown(key)}" if scheme.lower() == "file" else "use a local path"
-        local_hint = f"for a local directory named {scheme}: put ./ before it"
+        local_hint = f"for a local directory named '{scheme}:', put ./ before the path"
         raise UsageError(f"{what} cannot be a URL: {shown(without_secrets(text))}: {remedy}; {local_hint}")

@@ -86,7 +86,9 @@ def check_baseline(report: Report, baseline: Report, path: str) -> None:
     baseline_settings = {result.setting for result in baseline.results if result.runs}
     missing = [result.setting for result in _own(report) if result.setting not in baseline_settings]
     if len(missing) == len(_own(report)):
-        raise UsageError(f"the baseline lacks {missing[0]}: {shown(path)}: use the same job and options")
+        raise UsageError(
+            f"the baseline has no result for {missing[0]}: {shown(path)}: use the same job and options as the baseline"
+        )
     report.warnings += [f"not in the baseline: {setting}" for setting in missing]
     if (baseline.machine.cpu, baseline.machine.cores) != (report.machine.cpu, report.machine.cores):
         report.warnings.append(f"the baseline is from another machine: {shown(str(baseline.machine))}")

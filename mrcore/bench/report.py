@@ -148,4 +148,6 @@ def read_report(path: str) -> Report:
         try:
             return msgspec.json.decode(file.read(), type=Report)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
-            raise InputError(f"not a report of version 1: {shown(path)}: {error}: name a bench.json") from error
+            raise InputError(
+                f"not a benchmark report of version 1: {shown(path)}: {error}: name a bench.json"
+            ) from error

@@ -45,11 +45,15 @@ def checked_options(
     """Validates and returns the options, with each sweep sorted and defaults for empty ones. Raises UsageError."""
     budgets = sorted({parse_size(str(size)) for size in memory})
     for name, invalid_values, remedy in (
-        ("workers", [count for count in workers if not isinstance(count, int) or count < 1], "whole numbers from 1"),
+        (
+            "workers",
+            [count for count in workers if not isinstance(count, int) or count < 1],
+            "whole numbers of 1 or more",
+        ),
         ("memory", [budget for budget in budgets if not budget], "sizes such as 256MiB"),
         ("fraction", [share for share in fraction if not 0 < share <= 1], "numbers above 0 and up to 1"),
         ("cache", [mode for mode in cache if mode not in ("warm", "cold")], "warm or cold"),
-        ("repeat", [repeat] if not isinstance(repeat, int) or repeat < 1 else [], "a whole number from 1"),
+        ("repeat", [repeat] if not isinstance(repeat, int) or repeat < 1 else [], "a whole number of 1 or more"),
     ):
         if invalid_values:
             raise UsageError(f"invalid {name}: {invalid_values[0]!r}: write {remedy}")
@@ -107,7 +111,10 @@ def run_sweep(
             check_baseline(report, baseline_report, str(baseline))
         cold_files = [trial.corpus.files[0] for trial in trials if trial.setting.cache == "cold" and trial.corpus.files]
         if any(resources.file_system_type(str(path)) in ("tmpfs", "ramfs") for path in cold_files):
-            report.warnings.append("cold runs were warm: their input is on a file system in memory: put it on a disk")
+            report.warnings.append(
+                "the cold-cache runs were not cold, because their input is on an in-memory file system: put the "
+                "input on a disk"
+            )
         outputs = Outputs()
         for count, index in enumerate(interleaved(range(len(trials)), options.repeat), 1):
             trial = trials[index]
@@ -133,7 +140,10 @@ def _check_folder(description: str, folder: str, corpus: Corpus) -> None:
     real_path = Path(os.path.realpath(folder))
     for path in corpus.paths:
         if any((real_path / name).is_relative_to(os.path.realpath(path)) for name in _FILES):
-            raise UsageError(f"{description} {shown(folder)} would change the input {shown(path)}: name one outside it")
+            raise UsageError(
+                f"{description} {shown(folder)} would change the input {shown(path)}: name a directory outside the "
+                "input"
+            )
     nearest = next(ancestor for ancestor in (real_path, *real_path.parents) if os.path.lexists(ancestor))
     if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
         raise OutputExistsError(
@@ -164,8 +174,10 @@ def _fractions(corpus: Corpus, whole: Content, shares: list[float], work: Path) 
         part = corpus.fraction(share, work / f"fraction-{share}")
         by_share[share] = part, (content := content_of(part.files))
         if (other_share := by_size.setdefault(content.size, share)) != share:
-            hint = "only files of uncompressed lines can be cut: use more files, or other fractions"
-            raise UsageError(f"the fractions {share:g} and {other_share:g} are the same {content.size:,} bytes: {hint}")
+            hint = "only uncompressed text files can be used in part: use more files, or other fractions"
+            raise UsageError(
+                f"the fractions {share:g} and {other_share:g} select the same {content.size:,} bytes of input: {hint}"
+            )
     return by_share
 
 

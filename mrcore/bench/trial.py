@@ -98,7 +98,9 @@ class Trial(NamedTuple):
             try:
                 return dict(json.loads(file.readline()))
             except (ValueError, TypeError):
-                raise MrcoreError(f"{self.setting} printed no job report: check that it runs to its end") from None
+                raise MrcoreError(
+                    f"{self.setting} printed no job report: check that the job runs to completion"
+                ) from None
 
     def _failure(self, status: int, errors: str) -> MrcoreError:
         outcome = f"failed with status {status}" if status > 0 else f"was killed by signal {-status}"

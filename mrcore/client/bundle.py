@@ -89,7 +89,7 @@ def bundle_of_files(sources: Mapping[str, str]) -> bytes:
     """
     if sum(map(os.path.getsize, sources.values())) > BYTES_MAX:
         largest = max(sources.values(), key=os.path.getsize)
-        problem = f"more than 64 MiB of shipped files: {shown(largest)} is the largest"
+        problem = f"the files to upload take more than 64 MiB: {shown(largest)} is the largest"
         raise UsageError(f"{problem}: copy the files to the service's machine, and add --on-server (on_server=)")
     return _packed({name: read_data_file(path) for name, path in sources.items()})
 
@@ -115,7 +115,8 @@ def _zip(folder: str, files: Mapping[str, bytes]) -> bytes:
             size += len(contents[name])
     if size > BYTES_MAX:
         raise UsageError(
-            f"more than 64 MiB of code and data files: {shown(folder)}: move the job into its own directory"
+            f"the code and data files to upload take more than 64 MiB: {shown(folder)}: move the job into its own "
+            "directory"
         )
     return _packed(contents)
 

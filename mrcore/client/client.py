@@ -148,7 +148,9 @@ class Client:
         try:
             body = msgspec.json.encode(submission, enc_hook=unfolded)
         except (TypeError, ValueError) as error:
-            raise UsageError(f"cannot submit this: {error}: use only UTF-8 strings, numbers and lists") from error
+            raise UsageError(
+                f"cannot encode the submission: {error}: use only UTF-8 strings, numbers and lists"
+            ) from error
         # HTTP headers must be ASCII.
         key = quote(os.fsencode(key), string.punctuation + " ") if key else str(uuid.uuid4())
         headers = {"Content-Type": "application/json", "Idempotency-Key": key}
@@ -181,7 +183,10 @@ class Client:
         paths = [os.fsdecode(path) for path in ([files] if isinstance(files, str | os.PathLike) else files)]
         if on_server:
             if paths:
-                raise UsageError("with on_server, nothing is uploaded: name the service's files in the option files")
+                raise UsageError(
+                    "with on_server, nothing is uploaded, so files= cannot be used: list paths on the service's "
+                    "machine under 'files' in options="
+                )
             return None, options
         packed, options = shipped_bundle(paths, options)
         return None if packed is None else self._upload(packed), options
@@ -198,7 +203,10 @@ class Client:
         versions = self._requests.get("version", dict[str, str])
         if (versions["mrcore"], versions["python"].split(".")[:2]) != (__version__, [*map(str, sys.version_info[:2])]):
             version_text = f"mrcore {versions['mrcore']} and Python {versions['python']}"
-            raise UsageError(f"the service has {version_text}, and cannot load objects of this program: submit a file")
+            raise UsageError(
+                f"the service has {version_text}, so it cannot load a job pickled by this program's versions: submit "
+                "a file, such as JOB.py"
+            )
         return job if isinstance(job, Dataset) else object_of(job)
 
     def _path(self, user_path: Path) -> str:
@@ -225,7 +233,7 @@ class Client:
             ids = [job.id for job in self.jobs(search=identity, limit=1000) if identity and identity in job.id]
         if len(ids) != 1:
             problem = "more than one job" if ids else "no job"
-            raise UsageError(f"{problem} {identity!r}: {self.url}: 'mrcore jobs list' shows their IDs")
+            raise UsageError(f"{problem} matches {identity!r}: {self.url}: 'mrcore jobs list' shows the job IDs")
         return ServedHandle(self._requests, ids[0])
 
     def jobs(

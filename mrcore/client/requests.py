@@ -68,7 +68,9 @@ class Requests:
         local = local_service()
         url = url or os.environ.get(SERVER_VARIABLE) or (local[0] if local else "")
         if not url:
-            raise UsageError(f"no service: start 'mrcore serve', or name one with --server URL or ${SERVER_VARIABLE}")
+            raise UsageError(
+                f"no service was found: start 'mrcore serve', or name one with --server URL or ${SERVER_VARIABLE}"
+            )
         self.url = url.rstrip("/")
         self._scheme, self._host, self._port, self._base = _parts(self.url)
         self.is_local = local is not None and _same_place(local[0], self.url)
@@ -302,4 +304,6 @@ def _token(file: bytes | None, owner_token: str) -> str:
     if owner_token and not file:  # the environment holds a cluster token instead
         return owner_token
     source = f"the variable {VARIABLE}" if value else shown(path)
-    raise InputError(f"no service token: {source}: set it to the output of 'mrcore token new --scope SCOPE'")
+    raise InputError(
+        f"no service token was found in {source}: store the output of 'mrcore token new --scope SCOPE' there"
+    )

@@ -77,7 +77,7 @@ def make_token(db: sqlite3.Connection, caller: Caller, request: NewToken) -> Tok
     if not re.fullmatch(TOKEN_NAME, request.name):
         raise bad_request(f"invalid token name: {request.name}: write up to 64 letters, digits and _.@-")
     if db.execute("SELECT count(*) FROM tokens").fetchone()[0] >= TOKENS_MAX:
-        raise Refusal(409, "too_many", f"there are {TOKENS_MAX:,} tokens: revoke some")
+        raise Refusal(409, "too_many", f"the limit of {TOKENS_MAX:,} tokens is reached: revoke unused tokens")
     secret = PREFIX + secrets.token_urlsafe(32)
     now = time.time()
     expires = None if request.expires_in_s is None else time_text(now + request.expires_in_s)

@@ -87,7 +87,12 @@ class Allowed:
         """Resolves an output path. A job may replace its output, so roots and parents of the state are rejected."""
         path = self.resolve(raw_path)
         if path in self.folders or path.rstrip("/") in self.prefixes or is_under(self._own, path):
-            raise Refusal(403, "not_allowed", f"not allowed as output: {raw_path}: name something inside this folder")
+            raise Refusal(
+                403,
+                "not_allowed",
+                f"not allowed as output: {raw_path}: it is an --allow root or contains the service's state: name a "
+                "path inside it",
+            )
         return path
 
     def open(self, raw_path: str) -> int:
@@ -118,7 +123,9 @@ class Allowed:
     def _outside(self, raw_path: str) -> Refusal:
         roots = self.roots if self._takes_urls else self.folders
         remedy = f"name a path under {', '.join(roots)}, or ask" if roots else "ask"
-        return Refusal(403, "not_allowed", f"not allowed: {raw_path}: {remedy} for another --allow")
+        return Refusal(
+            403, "not_allowed", f"not allowed: {raw_path}: {remedy} the service's admin to add it with --allow"
+        )
 
 
 def allowed_prefix(url: str) -> str:
@@ -131,7 +138,10 @@ def allowed_prefix(url: str) -> str:
         return server_root(url)
     prefix = _plain_url(url).rstrip("/")
     if not is_url(prefix) or re.search(r"[*?[]", split_url(prefix)[1]) or "*" in prefix:
-        raise UsageError(f"--allow takes no pattern, and no whole scheme: {shown(url)}: write a prefix: s3://b/data")
+        raise UsageError(
+            f"--allow does not accept a pattern or a bare URL scheme: {shown(url)}: write a prefix, such as "
+            "s3://bucket/data"
+        )
     return prefix
 
 
@@ -142,7 +152,10 @@ def _plain_url(raw_url: str) -> str:
         problem = f"the service does not accept a URL with a query or a fragment: {shown(url[: mark.start()])}"
         raise UsageError(f"{problem}: remove it, or run the job without the service")
     if re.search(r"(?:^|[/\\])\s*\.\.?\s*(?:[/\\;]|$)", unquote(unquote(split_url(url)[1]))):
-        raise UsageError(f"invalid URL: {shown(without_secrets(url))}: it contains . or .. as a name: remove that")
+        raise UsageError(
+            f"invalid URL: {shown(without_secrets(url))}: its path has a component '.' or '..': write the path "
+            "without it"
+        )
     return url
 
 

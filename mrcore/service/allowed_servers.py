@@ -84,7 +84,10 @@ class AllowedServers:
             return self.topic(given)
         url = database_url(given)
         if table is None or url.below:
-            raise UsageError(f"a database needs the name of a table: {shown(url.dsn)}: write it as the option table")
+            raise UsageError(
+                f"a database output needs the name of a table: {shown(url.dsn)}: give it in the option 'table', not "
+                "in the URL"
+            )
         names = str(table).split(".")
         is_ordinary = names[-1] != _CURSORS and not names[0].startswith("pg_")
         for root in self._databases:
@@ -108,7 +111,9 @@ class AllowedServers:
     def _outside(self, subject: str, scheme: str) -> Refusal:
         roots = [root for root in self.roots if root.startswith(scheme)]
         remedy = f"use {' or '.join(roots)}, or ask" if roots else "ask"
-        return Refusal(403, "not_allowed", f"not allowed: {subject}: {remedy} for another --allow")
+        return Refusal(
+            403, "not_allowed", f"not allowed: {subject}: {remedy} the service's admin to add it with --allow"
+        )
 
 
 def _is_same_database(url: DatabaseUrl, root: DatabaseUrl) -> bool:

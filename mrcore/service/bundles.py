@@ -155,7 +155,11 @@ class Bundles:
 
     def _check_room(self, size: int) -> None:
         if self._bytes + size > ALL_BYTES_MAX:
-            raise Refusal(507, "disk_full", "the service holds 10 GiB of bundles: try again when old ones have expired")
+            raise Refusal(
+                507,
+                "disk_full",
+                "the service has reached its limit of 10 GiB of bundles: try again when old bundles have expired",
+            )
 
     def sweep(self, age_s: float, needed: Collection[str]) -> None:
         """Removes blobs and unpacked files that have been unused for ``age_s``, except the blobs in ``needed``."""
@@ -179,7 +183,7 @@ def _checked_size(entries: list[zipfile.ZipInfo], zip_bytes: int) -> int:
         if entry.flag_bits & 1 or entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
             raise _unsafe(f"{entry.filename} is encrypted, or compressed by another method than deflate")
         if not 0 <= entry.header_offset < zip_bytes:
-            raise _unsafe(f"it is damaged: {entry.filename} is not in it")
+            raise _unsafe(f"it is damaged: the offset of {entry.filename} is outside the zip file")
     if len({entry.filename for entry in entries}) < len(entries):
         raise _unsafe("two entries have the same name")
     size = sum([entry.file_size for entry in entries])
@@ -193,7 +197,7 @@ def _check_name(name: str) -> None:
     parts = name.split("/")
     is_long = len(parts) > DEPTH_MAX or len(name.encode()) > 1024 or any(len(part.encode()) > 255 for part in parts)
     if is_long or "\\" in name or not name.isprintable() or any(part in ("", ".", "..") for part in parts):
-        raise _unsafe(f"{name} is not a path inside it")
+        raise _unsafe(f"{name} is not a valid relative path inside the bundle")
 
 
 def _unsafe(problem: str) -> Refusal:

@@ -165,7 +165,7 @@ class ClusterWatch:
                 else:
                     last_message = line.decode(errors="replace").strip().removeprefix("mrcore: ") or last_message
         except (TimeoutError, ValueError, msgspec.MsgspecError) as error:
-            return f"no valid output from 'mrcore cluster watch': {str(error) or 'it is silent'}: try again"
+            return f"no valid output from 'mrcore cluster watch': {str(error) or 'it timed out'}: try again"
         finally:
             with contextlib.suppress(ProcessLookupError):
                 process.kill()

@@ -70,7 +70,10 @@ class CommandLines:
         refuse_secrets([job.name, job.file, job.cwd, job.output, *job.inputs, *job.arguments, *job.options.values()])
         verb_options = settings.grammar.verbs.get(job.verb)
         if verb_options is None:
-            raise bad_request(f"no verb {job.verb!r} for a job: write one of {', '.join(settings.grammar.verbs)}")
+            raise bad_request(
+                f"the field 'verb' is {job.verb!r}, which is not a job command: write one of "
+                f"{', '.join(settings.grammar.verbs)}"
+            )
         if job.verb in CODE_VERBS:
             self.check_bundles()
         job = msgspec.structs.replace(job, options=_by_long_names(job.options, verb_options))
@@ -78,7 +81,7 @@ class CommandLines:
             "executor", "cluster" if settings.cluster and "executor" in verb_options else "local"
         )
         if executor not in (["local", "cluster"] if settings.cluster else ["local"]):
-            raise bad_request(f"executor {executor!r}: this service was not started with it: omit it")
+            raise bad_request(f"executor {executor!r} is not available on this service: omit the option 'executor'")
         is_local = executor == "local"
         try:
             memory = self._memory(job, is_local=is_local)
@@ -105,21 +108,26 @@ class CommandLines:
             return memory_max // self._settings.running_max if is_local else 0
         memory = parse_size(requested)
         if not memory or (is_local and memory > memory_max):
-            raise UsageError(f"memory {requested}: this service has {show_size(memory_max)} for all jobs: ask for less")
+            raise UsageError(
+                f"memory {requested} is out of range: this service has {show_size(memory_max)} for all jobs: ask for "
+                "at most that, and more than 0"
+            )
         return memory
 
     def _options(self, options: Mapping[str, Value], verb_options: Mapping[str, Option]) -> Iterator[str]:
         """Validates the submitted options, and yields them as command-line arguments."""
         # Without the option, the job would use the registry in its settings.
         if options.get("format") == "avro" and "registry" not in options:
-            raise UsageError("the format avro needs a schema registry: name an allowed one as the option registry")
+            raise UsageError(
+                "the format avro needs a schema registry: set the option 'registry' to a URL that this service allows"
+            )
         for raw_name, value in options.items():
             name = raw_name.replace("_", "-")
             if name in FIELDS and name not in verb_options:
                 raise UsageError(f"{name} is not an option here: use the field {FIELDS[name]}")
             if name in ("store", "kafka-config"):
                 subject = "stores" if name == "store" else "Kafka's clients"
-                remedy = f"remove it, and ask for 'mrcore serve --{name}'"
+                remedy = f"remove the option, and ask the service's admin to set it with 'mrcore serve --{name}'"
                 raise UsageError(f"a submission cannot configure {subject}: {remedy}")
             if name not in verb_options:
                 raise UsageError(f"no option {raw_name!r}{did_you_mean(name, verb_options) or ': see /api/v1/verbs'}")
@@ -129,7 +137,7 @@ class CommandLines:
                 isinstance(value, list) and kind not in ("list", "paths")
             ):
                 expected = "true or false" if kind == "switch" else "a string or a number"
-                raise UsageError(f"option {raw_name}: {value!r}: write {expected}")
+                raise UsageError(f"invalid value for option {raw_name}: {value!r}: write {expected}")
             if kind == "switch":
                 yield from [flag] if value else []
             elif kind in ("path", "paths"):
@@ -162,7 +170,10 @@ class CommandLines:
             yield f"--{'numReduceTasks' if job.verb == 'streaming' else 'reducers'}={job.reducers}"
         if job.resources.workers is not None:
             if not is_local:
-                raise UsageError("resources.workers does not apply to a cluster, whose workers set -j: omit it")
+                raise UsageError(
+                    "resources.workers does not apply to a cluster, where each worker is started with its own -j: "
+                    "omit that field"
+                )
             yield f"--workers={job.resources.workers}"
         if not job.combiner:
             if job.verb != "run":
@@ -187,7 +198,7 @@ class CommandLines:
             error = job_is_running(os.fsencode(raw_path), "output", "the option overwrite")
             raise Refusal(409, "output_exists", str(error))
         if not replaces and _has_content(path):
-            remedy = "name another one, or replace it with the option overwrite"
+            remedy = "name another output, or replace this one with the option overwrite"
             raise Refusal(409, "output_exists", f"output exists: {raw_path}: {remedy}")
         # The slash marks a name such as counts.txt as a directory.
         return path + ("/" if raw_path.endswith("/") else "")
@@ -202,7 +213,9 @@ class CommandLines:
         if job.verb != "run" and not job.inputs:
             raise UsageError("no input: name files or folders as inputs")
         if job.verb == "grep" and not (job.options.get("file") or job.options.get("regexp", []) != []):
-            raise UsageError("grep needs a pattern: write it as the option regexp, or name a file of them as file")
+            raise UsageError(
+                "grep needs a pattern: set the option 'regexp', or set the option 'file' to a file of patterns"
+            )
         if job.verb == "mix":
             return [self._weighted_input(path, is_local=is_local) for path in job.inputs]
         inputs = [self._job_input(path, is_local=is_local) for path in job.inputs]
@@ -218,14 +231,14 @@ class CommandLines:
         has_bundle = job.verb in (*FILE_VERBS, "streaming")
         if (not has_bundle and (job.file or job.bundle)) or (job.verb not in FILE_VERBS and job.arguments):
             fields = "arguments" if has_bundle else "file, bundle or arguments"
-            raise UsageError(f"{job.verb} takes no {fields}: omit them, or use the verb run")
+            raise UsageError(f"{job.verb} takes no {fields}: omit them, or use the command 'run'")
         if job.env and job.verb not in ("run", "streaming"):
-            raise UsageError("env requires the verb run or streaming: omit it")
+            raise UsageError("the field 'env' requires the command 'run' or 'streaming': omit the field")
         if job.files and (job.bundle is None or job.verb != "run"):
-            raise UsageError("files requires a bundle and the verb run: omit it")
+            raise UsageError("the field 'files' requires a bundle and the command 'run': omit the field")
         # Only with a bundle, since uploaded code could change to any directory anyway.
         if job.cwd is not None and (job.bundle is None or "\0" in job.cwd):
-            raise UsageError("cwd requires a bundle, and must not contain a NUL: omit it")
+            raise UsageError("the field 'cwd' requires a bundle, and must not contain a NUL: omit the field")
         if job.cwd is not None and job.verb == "streaming":  # relative paths are checked from the first root
             raise UsageError("streaming runs its programs in a directory of their own: omit cwd")
 
@@ -263,7 +276,7 @@ class CommandLines:
             folder = os.path.realpath(self._bundle_folder(job))
             path = "" if "\0" in name else os.path.realpath(os.path.join(folder, name))
             if not path or not is_under(path, folder) or not os.path.isfile(path):
-                raise UsageError(f"no data file {name!r} in the bundle: write its path from the root")
+                raise UsageError(f"no data file {name!r} in the bundle: write its path relative to the bundle's root")
             paths.append(path)
         names = variables_of(job.env)
         files = files_of(paths)
@@ -278,7 +291,10 @@ class CommandLines:
         """Returns ``/PATH/JOB.py[:NAME]`` for a Python job, unpacking its bundle if needed."""
         file, colon, name = (job.file or "").partition(":")
         if not file.endswith(".py") or "\0" in file:
-            raise bad_request("no job file: set file to JOB.py or JOB.py:NAME, or use a verb that loads none")
+            raise bad_request(
+                "no job file is named: set the field 'file' to JOB.py or JOB.py:NAME, or use a command that needs "
+                "no job file"
+            )
         if job.bundle is not None:
             folder = self._bundle_folder(job)
             where = "the bundle"
@@ -286,7 +302,10 @@ class CommandLines:
             folder = self._settings.jobs_dir
             where = "--jobs-dir"
         else:
-            raise bad_request(f"no bundle with {file}: send it to /api/v1/blobs, and name that blob as bundle")
+            raise bad_request(
+                f"the submission names {file}, but no bundle: upload a zip with that file to /api/v1/blobs, and set "
+                "the field 'bundle' to the returned blob ID"
+            )
         path = os.path.realpath(os.path.join(folder, file))
         if not is_under(path, os.path.realpath(folder)) or not os.path.isfile(path):
             raise bad_request(f"no file {file} in {where}: write its path from the root")
@@ -295,7 +314,12 @@ class CommandLines:
     def check_bundles(self) -> None:
         """Raises Refusal if this service does not accept uploaded code."""
         if not self._settings.takes_bundles:
-            raise Refusal(403, "no_bundles", "this service takes no code: name a verb, or a file under its --jobs-dir")
+            raise Refusal(
+                403,
+                "no_bundles",
+                "this service does not accept submitted code: use a built-in command, or a job file under the "
+                "service's --jobs-dir",
+            )
 
 
 def _by_long_names(options: Mapping[str, Value], verb_options: Mapping[str, Option]) -> dict[str, Value]:
@@ -310,7 +334,10 @@ def refuse_secrets(values: Iterable[object]) -> None:
     """Raises Refusal if a part of a submission has a URL with a secret. Every viewer can read submissions."""
     if any(has_secret(str(value)) for value in values):
         problem = "the submission has a URL with a password or a signed query, which all viewers could read"
-        raise bad_request(f"{problem}: remove that, or pass the URL to a job in Python as a variable in env")
+        raise bad_request(
+            f"{problem}: remove the secret, or, for a Python job, pass the URL as an environment variable in the "
+            "field 'env'"
+        )
 
 
 def _has_content(path: str) -> bool:

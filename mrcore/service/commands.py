@@ -95,7 +95,12 @@ class Commands:
             Refusal: the command failed or timed out; the detail is its error message.
         """
         if self._asked >= ASKED_MAX + WAITING_MAX:  # includes requests whose client has disconnected
-            raise Refusal(503, "unavailable", "the service has too many such requests: try again", {"Retry-After": "1"})
+            raise Refusal(
+                503,
+                "unavailable",
+                "the service is running too many commands for other requests: try again",
+                {"Retry-After": "1"},
+            )
         with tempfile.TemporaryFile() as out, tempfile.TemporaryFile() as stderr:
             self._asked += 1
             try:

@@ -185,8 +185,12 @@ class _FileResults:
                 write_note(f"mrcore: {shown(without_secrets(str(result.error)))}")
         if source.raw_format and source.raw_format not in self._noted_formats and not self._is_silent:
             self._noted_formats.append(source.raw_format)
-            remedy = f"add --encoding {source.raw_format}" if source.raw_format.startswith("utf-") else "unpack it"
-            _note(f"{source.raw_format} data is searched as raw bytes: {shown(source.name)}: for its text, {remedy}")
+            remedy = (
+                f"add --encoding {source.raw_format}" if source.raw_format.startswith("utf-") else "unpack the file"
+            )
+            _note(
+                f"{source.raw_format} data is searched as raw bytes: {shown(source.name)}: to search the text, {remedy}"
+            )
         if source.is_standard_input and self.input_offset is not None:
             with reading(b"standard input"):
                 self.input_offset = _leave_input(self.input_offset, None if source.is_compressed else result.last_line)

@@ -56,7 +56,10 @@ _ORDERINGS = {
 }
 _SORT_WORDS = {"general-numeric": "g", "human-numeric": "h", "month": "M", "numeric": "n", "version": "V"}
 _REFUSED = {
-    **dict.fromkeys(("-R", "--random-sort", "--random-source"), "use shuf for a random order, --reducers for parts"),
+    **dict.fromkeys(
+        ("-R", "--random-sort", "--random-source"),
+        "use shuf for a random order, or --reducers to set the number of part files",
+    ),
     "--debug": "use --dry-run to print the keys and the plan",
     "+": "write keys with -k, which counts from 1, or put ./ before the name of a file",
 }
@@ -145,7 +148,7 @@ def _add_modes(parser: Parser) -> None:
         nargs="?",
         const="diagnose-first",
         choices=("diagnose-first", "quiet", "silent"),
-        help="the same as -c; with =quiet or =silent, as -C",
+        help="the same as -c; --check=quiet and --check=silent are the same as -C",
     )
     add("-m", "--merge", action="store_true", help="merge files that are sorted already")
 
@@ -166,7 +169,9 @@ def _add_files(parser: Parser) -> None:
     add_encoding(parser.group("input"))
     add_store(parser.group("input"))
     output = parser.group("output")
-    output.add_argument("--reducers", type=int, metavar="N", help="part files in -o DIR/ (default: one per 256 MiB)")
+    output.add_argument(
+        "--reducers", type=int, metavar="N", help="number of part files in -o DIR/ (default: one per 256 MiB)"
+    )
     output.add_argument("--overwrite", action="store_true", help="replace existing output in -o DIR/")
     output.add_argument("--resume", action="store_true", help="resume the job in -o DIR/; do nothing if it is done")
     add_output_compression(output)
@@ -185,11 +190,16 @@ def parse(parser: Parser, words: Sequence[str]) -> argparse.Namespace:
             raise UsageError(f"{flag} out of range: {number}: write {minimum} or more")
     arguments.decoding = decoding_in(arguments)
     if arguments.decoding and arguments.record_size:
-        raise UsageError("--record-size counts bytes, which --encoding and --errors would change: remove them")
+        raise UsageError(
+            "--record-size cannot be combined with --encoding or --errors, which change the number of bytes: remove "
+            "--encoding and --errors"
+        )
     if arguments.check and arguments.output is not None:
         raise UsageError("options '-co' are incompatible: a check writes no output: remove -o")
     if arguments.files0_from is not None and arguments.paths:
-        raise UsageError(f"extra operand {shown(arguments.paths[0])!r}: --files0-from names all inputs: remove it")
+        raise UsageError(
+            f"extra operand {shown(arguments.paths[0])!r}: --files0-from names all inputs: remove the operand"
+        )
     return arguments
 
 

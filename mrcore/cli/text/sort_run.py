@@ -55,7 +55,7 @@ def run_sort(order: LineOrder, arguments: argparse.Namespace, closed: set[int]) 
     if 0 in closed and STDIN in names:
         raise InputError("cannot read: standard input: it is closed")
     if arguments.check and len(names) > 1:
-        raise UsageError(f"extra operand {shown(names[1])!r}: -c and -C check one file: remove it")
+        raise UsageError(f"extra operand {shown(names[1])!r}: -c and -C check one file: remove the operand")
     paths = Operands(names)
     raw = arguments.compression == "none"
     inputs = find_inputs(paths, raw=raw)

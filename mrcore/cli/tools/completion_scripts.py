@@ -173,7 +173,7 @@ function __mrcore_jobs
     end
 end
 function __mrcore_at
-    # whether the command so far is this one: its verb, and its action where it has some
+    # whether the words typed so far start with the given command and, if one is given, subcommand
     set -l words (string match -v -- '-*' (commandline -opc)[2..])
     test "$words[1]" = "$argv[1]"; and test (count $argv) = 1 -o "$words[2]" = "$argv[2]"
 end

@@ -30,7 +30,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     check_open()
     directory: str = arguments.directory
     if not directory:
-        raise UsageError("DIR is empty: name a directory for the sample files, such as demo/")
+        raise UsageError("DIR is an empty string: name a directory for the sample files, such as demo/")
     if os.path.lexists(directory) and not os.path.isdir(directory):
         raise UsageError(f"{shown(directory)} is not a directory: name a new one for the sample files, such as demo/")
 
@@ -60,4 +60,6 @@ def _is_present(path: bytes, content: bytes) -> bool:
         with reading(path), open(path, "rb") as file:
             if file.read(len(content) + 1) == content:
                 return True
-    raise OutputExistsError(f"{shown(path)} exists and differs from the sample: name a new directory, or remove it")
+    raise OutputExistsError(
+        f"{shown(path)} exists and differs from the sample: name a new directory, or remove that file"
+    )

@@ -68,7 +68,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     from mrcore.version import __version__
 
     if arguments.table is not None and POSTGRES not in map(server_kind, arguments.folders):
-        raise UsageError(f"--table applies only to a database: add {DATABASE_FORM}, or remove it")
+        raise UsageError(f"--table applies only to a database: add {DATABASE_FORM}, or remove --table")
     write_out(f"mrcore {__version__}, Python {platform.python_version()}, {platform.platform()}")
     urls = [path for path in arguments.folders if is_url(path)]
     failed = 0
@@ -135,7 +135,7 @@ def _python() -> tuple[str, list[str]]:
     import importlib
 
     warnings = [
-        f"no os.{name}: mrcore makes the system call itself"
+        f"this Python has no os.{name}: mrcore makes the system call itself"
         for name in ("memfd_create", "pidfd_open")
         if not hasattr(os, name)
     ]
@@ -143,7 +143,9 @@ def _python() -> tuple[str, list[str]]:
         try:
             importlib.import_module(module)
         except ImportError:
-            warnings.append(f"no module {module}, which {users} need: install a Python that was built with it")
+            warnings.append(
+                f"this Python has no module {module}, which {users} need: install a Python that was built with it"
+            )
     return sys.executable, warnings
 
 
@@ -200,8 +202,11 @@ def _system_calls() -> tuple[str, list[str]]:
 
     warnings = []
     for fd, warning in (
-        (pidfd_open(os.getpid()), "no pidfd_open: mrcore polls for process exits"),
-        (open_watches(), "no inotify: streams poll their files; see the sysctl fs.inotify.max_user_instances"),
+        (pidfd_open(os.getpid()), "pidfd_open is unavailable: mrcore polls for process exits"),
+        (
+            open_watches(),
+            "inotify is unavailable: streams poll their files; see the sysctl fs.inotify.max_user_instances",
+        ),
     ):
         if fd < 0:
             warnings.append(warning)
@@ -210,7 +215,10 @@ def _system_calls() -> tuple[str, list[str]]:
     if not has_syscall_filter():
         return "not filtered", warnings
     if not _can_query_clock():
-        warnings.append("no adjtimex: a new Raft leader waits up to half a second longer; allow it in the filter")
+        warnings.append(
+            "adjtimex is unavailable: a new Raft leader waits up to half a second longer; allow adjtimex in the "
+            "seccomp filter"
+        )
     return "filtered by seccomp", warnings
 
 

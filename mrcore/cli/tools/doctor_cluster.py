@@ -55,7 +55,9 @@ def _reach(place: ClusterPlace) -> str:
     ):
         seconds = time.monotonic() - start
     if not executor.slots:
-        raise WorkerLostError(f"reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions")
+        raise WorkerLostError(
+            f"the coordinator is reachable, but no worker has {own_build()}: start 'mrcore worker' with these versions"
+        )
     return f"answers in {1000 * seconds:.0f} ms and accepts the token; {executor.slots} tasks can run at a time"
 
 
@@ -116,7 +118,7 @@ def _meet(place: ClusterPlace) -> str:
     if silent := [worker.name for worker in workers if worker.name not in live_names]:
         raise WorkerLostError(
             f"the coordinator gets no gossip from {', '.join(silent[:5])}: let workers connect to {data_port}, or "
-            "tasks cannot find outputs while it is down"
+            "tasks cannot find outputs while the coordinator is down"
         )
     deadline = time.monotonic() + _RING_S
     while True:

@@ -29,7 +29,9 @@ def check_folder(path: bytes) -> tuple[str, list[str]]:
         probe.check_publishing(scratch)
         if not probe.locks_exclude(scratch):
             remedy = "name a directory on another file system"
-            raise OutputExistsError(f"two processes can hold the same lock: {shown(path)}: {remedy}")
+            raise OutputExistsError(
+                f"file locking does not work, as two processes can hold the same lock: {shown(path)}: {remedy}"
+            )
         warnings = _warnings(scratch)
         space = os.statvfs(scratch)
     free_gib = space.f_bavail * space.f_frsize / (1 << 30)
@@ -43,30 +45,42 @@ def _warnings(folder: bytes) -> list[str]:
     checks = [
         (
             not is_network_file_system(folder),
-            "network or FUSE: the service uses no WAL, and streams see other machines' writes only by polling",
+            "this is a network or FUSE file system: the service does not use SQLite's WAL mode here, and streams "
+            "see other machines' writes only by polling",
         ),
         (
             not is_fuse and not any(option in _LOCAL_LOCKS for option in mount_options(folder)),
-            "other machines may not see its locks: use each output or state directory from one machine only",
+            "other machines may not see locks on this file system: use each output or state directory from one "
+            "machine only",
         ),
         (
             probe.deletes_open_files(folder),
-            "deleted files stay while they are open: a directory that contains one is moved to .mrcore-trash-UID",
+            "deleted files stay on this file system while they are open: a directory that cannot be removed for "
+            "that reason is moved to .mrcore-trash-UID",
         ),
         (
             has_mappings,
-            "no mmap: input is read instead; views, cluster workers and large stream states need another file system",
+            "mmap is not supported: input is read without mmap, but views, cluster workers and large stream states "
+            "need another file system",
         ),
         (
             not has_mappings or probe.has_mappings(folder, shared=True),
-            "no shared mmap: the size of intermediate files is counted under a lock instead",
+            "shared mmap is not supported: the size of intermediate files is counted under a lock instead",
         ),
-        (probe.has_hard_links(folder), "no hard links: files are copied instead"),
-        (probe.syncs_directories(folder), "no fsync of directories: a power failure may undo the last renames"),
-        (_has_sockets(folder), "no Unix sockets: abstract ones are used, which other network namespaces cannot reach"),
+        (probe.has_hard_links(folder), "hard links are not supported: files are copied instead"),
+        (
+            probe.syncs_directories(folder),
+            "fsync of directories is not supported: a power failure may undo the last renames",
+        ),
+        (
+            _has_sockets(folder),
+            "Unix socket files are not supported: mrcore uses abstract sockets, which other network namespaces "
+            "cannot reach",
+        ),
         (
             probe.has_private_folders(folder),
-            "permissions are ignored: --resume and spools refuse a directory that others may write to",
+            "permissions are ignored on this file system: mrcore refuses to use a directory that others may write "
+            "to for --resume or for spool files",
         ),
     ]
     return [warning for is_fine, warning in checks if not is_fine]

@@ -30,8 +30,8 @@ class StoreChecks:
         UsageError: the URL is invalid.
     """
 
-    def __init__(self, given: str) -> None:
-        self.url = accepted_url(given, "store")
+    def __init__(self, url: str) -> None:
+        self.url = accepted_url(url, "store")
         self._prefix, self._settings = settings_of(self.url)
         self._store_argument = access.store_argument(self.url)  # before the checks add an option
         self._scheme = self.url.partition("://")[0]
@@ -94,7 +94,7 @@ class StoreChecks:
             if self._found:
                 self._folder = self._place.rpartition("/")[0] + "/"
             if not can_list and not self._found:
-                raise InputError(f"not found: {self.url}: name a file, as this store has no listings")
+                raise InputError(f"not found: {self.url}: name a file, because this store cannot list directories")
             if not can_list:
                 return "this store has no listings, so a URL names one file"
             try:
@@ -102,7 +102,9 @@ class StoreChecks:
             except InputError as error:
                 if not self._found or not access.is_denied(error):
                     raise
-                return "denied", ["jobs can read only objects that they name: for patterns, ask for permission to list"]
+                return "denied", [
+                    "jobs can read objects only by their exact names: to use patterns, ask for permission to list"
+                ]
         self._found += listed
         count = (
             f"{len(listed)}{' or more' if len(listed) == LISTED_MAX else ''} object{'s' if len(listed) != 1 else ''}"
@@ -150,7 +152,10 @@ class StoreChecks:
                 warnings.append(f"cannot delete {probe}: remove it, and ask for permission to delete, which jobs need")
         if not self._settings.only_writer:
             remedy = f"if no other job writes to the same place, add {self._store_argument},only_writer"
-            warnings.append(f"jobs refuse to write parts there, because two jobs could mix their parts: {remedy}")
+            warnings.append(
+                "jobs refuse to write part files to this store, because without create-only writes two jobs could "
+                f"mix their parts: {remedy}"
+            )
         if self._settings.only_writer:
             return "the store ignores the condition, which only_writer accepts", warnings
         return "the store ignores the condition", warnings

@@ -62,7 +62,7 @@ def add_parser(verbs: Commands) -> None:
 def run(arguments: argparse.Namespace, closed: set[int]) -> int:
     """Describes and verifies a run file, a journal or an output directory, and returns the exit status."""
     if arguments.records is not None and arguments.records < -1:
-        raise UsageError(f"records out of range: {arguments.records}: write 0 or more")
+        raise UsageError(f"--records out of range: {arguments.records}: write 0 or more")
     check_open()
     path = named(arguments.file)
     is_directory = object_at(path) is None if is_url(path) else os.path.isdir(path)
@@ -293,7 +293,10 @@ def output_lines(manifest: bytes) -> Iterator[str]:
         )
     if corrupt_count:
         location = shown(directory or b".")
-        raise CorruptionError(f"corrupt output: {location}: {corrupt_count} of {len(parts)} parts: run its job again")
+        raise CorruptionError(
+            f"corrupt output: {location}: {corrupt_count} of {len(parts)} parts are missing or do not match the "
+            "manifest: run the job again"
+        )
 
 
 def _read_manifest(path: bytes) -> list[dict[str, Any]]:
@@ -308,18 +311,18 @@ def _read_manifest(path: bytes) -> list[dict[str, Any]]:
     try:
         manifest = json.loads(sample(path, 0, MANIFEST_BYTES_MAX))
         if manifest["format"] != "mrcore-output":
-            raise ValueError(f"its format is {manifest['format']!r}")
+            raise ValueError(f"its format is {manifest['format']!r}, expected 'mrcore-output'")
         version = manifest["version"]
         if type(version) is not int or not 1 <= version <= OUTPUT_VERSION:
-            raise ValueError(f"version {version!r}, and this mrcore reads versions 1 to {OUTPUT_VERSION}")
+            raise ValueError(f"it has version {version!r}, but this mrcore reads versions 1 to {OUTPUT_VERSION}")
         parts: list[dict[str, Any]] = manifest["parts"]
         if not isinstance(parts, list):
-            raise ValueError("parts is not a list")
+            raise ValueError("the field 'parts' is not a list")
         for index, part in enumerate(parts):
             if part_problem := _wrong_with(part, version):
                 raise ValueError(f"part {index}: {part_problem}")
     except (ValueError, KeyError, TypeError, RecursionError) as error:
-        problem = f"no {error}" if isinstance(error, KeyError) else str(error)
+        problem = f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
         remedy = "run its job again with --overwrite"
         raise CorruptionError(f"corrupt manifest: {shown(path)}: {problem}: {remedy}") from error
     return parts
@@ -330,18 +333,18 @@ def _wrong_with(part: object, version: int) -> str:
     from mrcore.storage.outputs.manifest import is_part_name, is_relative
 
     if not isinstance(part, dict):
-        return "not an object"
+        return "the entry is not an object"
     name = part.get("file")
     if not isinstance(name, str) or ("/" in name and not (is_part_name if version < 6 else is_relative)(name)):
-        return "file is not a valid file name"
+        return "the field 'file' is not a valid file name"
     if "\0" in name or name in ("", ".", ".."):
-        return "file is not a valid file name"
+        return "the field 'file' is not a valid file name"
     try:
         os.fsencode(name)
     except UnicodeEncodeError:
-        return "file is not a valid file name"
+        return "the field 'file' is not a valid file name"
     if not isinstance(part.get("xxh3"), str):
-        return "xxh3 is not a string"
+        return "the field 'xxh3' is not a string"
     count_keys = ("records", "bytes")
     invalid_keys = [key for key in count_keys if type(part.get(key)) is not int or not 0 <= part[key] < 1 << 63]
     return f"{invalid_keys[0]} is not a valid count" if invalid_keys else ""

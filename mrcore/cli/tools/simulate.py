@@ -57,7 +57,7 @@ def run(arguments: argparse.Namespace, closed: set[int]) -> int:
         raise UsageError("--verbose prints a single run: use --seed N")
     seeds = [arguments.seed] if arguments.seed is not None else arguments.seeds
     if not seeds:
-        raise UsageError("no seeds: write --seeds A:B with A below B")
+        raise UsageError("the range of seeds is empty: write --seeds A:B with A below B")
     coverage = declared()
     started = time.monotonic()
     simulated_ns = 0
