@@ -308,7 +308,7 @@ class CommandLines:
             )
         path = os.path.realpath(os.path.join(folder, file))
         if not is_under(path, os.path.realpath(folder)) or not os.path.isfile(path):
-            raise bad_request(f"no file {file} in {where}: write its path from the root")
+            raise bad_request(f"no file {file} in {where}: write its path relative to the root of {where}")
         return path + colon + name
 
     def check_bundles(self) -> None:

@@ -347,7 +347,7 @@ def _wrong_with(part: object, version: int) -> str:
         return "the field 'xxh3' is not a string"
     count_keys = ("records", "bytes")
     invalid_keys = [key for key in count_keys if type(part.get(key)) is not int or not 0 <= part[key] < 1 << 63]
-    return f"{invalid_keys[0]} is not a valid count" if invalid_keys else ""
+    return f"the field {invalid_keys[0]!r} is not a valid count" if invalid_keys else ""
 
 
 def _check_part(path: bytes, part: dict[str, Any]) -> str:
