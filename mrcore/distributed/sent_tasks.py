@@ -218,8 +218,8 @@ def no_such_input(sent: SentInput, host: str) -> InputError:
             f"input is not on all machines: {shown(sent.place)}: {reason(error)} on {local_host}: {remedy}"
         )
     return InputError(
-        f"input differs between machines: {shown(sent.place)}: {size:,} bytes on {local_host}, and {sent.size:,} on "
-        f"{host}, or modified at different times: {remedy}"
+        f"input differs between machines: {shown(sent.place)}: its size or modification time differs ({size:,} bytes "
+        f"on {local_host}, and {sent.size:,} on {host}): {remedy}"
     )
 
 

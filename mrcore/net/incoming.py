@@ -35,15 +35,15 @@ class IncomingConnection:
 
     def __init__(
         self,
-        known: Known,
+        authenticated: Known,
         message_bytes_max: int,
         on_message: Callable[[IncomingConnection, memoryview], None],
         on_end: Callable[[IncomingConnection, MrcoreError | None], None],
     ) -> None:
-        self.connection = known.connection
-        self.peer = known.peer
+        self.connection = authenticated.connection
+        self.peer = authenticated.peer
         self.name = ""
-        self._first_bytes = known.rest
+        self._first_bytes = authenticated.rest
         self._frames = StampedFrames(process_clock(), message_bytes_max)
         self._on_message = on_message
         self._on_end = on_end

@@ -246,7 +246,8 @@ class Listener:
         if now_ns - self._noted_ns >= NOTE_NS:
             unlogged = self.refused - self._refused_noted - 1
             self._note(
-                f"refused {peer_address}: {cause}" + (f" ({unlogged} more were refused before)" if unlogged else "")
+                f"refused {peer_address}: {cause}"
+                + (f" ({unlogged} earlier refusals were not logged)" if unlogged else "")
             )
             self._noted_ns = now_ns
             self._refused_noted = self.refused

@@ -103,8 +103,8 @@ class ProcessClock:
             self._set_bound(bound if len(self._files) == 1 else self._bound)  # the other files have the old bound
         if (ahead_s := ((last >> COUNTER_BITS) - now_ms) / 1000) > AHEAD_S:
             note(
-                f"its timestamps are {ahead_s:,.0f} s ahead of this machine's clock, which was set back: if the clock "
-                f"is correct now, stop this process and remove {shown(file.path)}"
+                f"this process's timestamps are {ahead_s:,.0f} s ahead of this machine's clock, which was set back: "
+                f"if the clock is correct now, stop this process and remove {shown(file.path)}"
             )
 
     def release(self, file: ClockFile) -> None:

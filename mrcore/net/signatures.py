@@ -20,7 +20,7 @@ def _ed25519() -> Any:
     try:
         from cryptography.hazmat.primitives.asymmetric import ed25519
     except ImportError as error:
-        raise UsageError(f"--log pbft needs a package: run {install_advice('pbft')}") from error
+        raise UsageError(f"--log pbft needs a package that is not installed: run {install_advice('pbft')}") from error
     return ed25519
 
 

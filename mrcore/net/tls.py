@@ -28,7 +28,10 @@ def parse_pin(text: str) -> bytes:
     """
     match = _PIN.fullmatch(text.lower().replace(":", "").replace("sha256", "sha256:", 1))
     if match is None:
-        raise UsageError(f"not a pin: {text!r}: write 'sha256:' and 64 hexadecimal digits, as the coordinator does")
+        raise UsageError(
+            f"invalid certificate pin {text!r}: write 'sha256:' and 64 hexadecimal digits, as the coordinator prints "
+            "at start-up"
+        )
     return bytes.fromhex(match[1])
 
 

@@ -115,7 +115,9 @@ def parse_tokens(text: bytes, where: str) -> Tokens:
         if len(tokens) > OF_A_KIND_MAX:
             raise InputError(f"too many {kind} tokens: {where}: remove the oldest, so that {OF_A_KIND_MAX} are left")
     if not any(by_kind.values()):
-        raise InputError(f"no token: {where}: copy what 'mrcore token show' prints where the coordinator runs")
+        raise InputError(
+            f"no token in {where}: run 'mrcore token show' on the coordinator's machine, and copy its output"
+        )
     return Tokens(*[tuple(kind_tokens) for kind_tokens in by_kind.values()])
 
 
@@ -145,8 +147,8 @@ class TokenSource:
             self._tokens = parse_tokens(os.fsencode(value), self.where)
         elif not explicit_file and not os.path.lexists(self._path):
             raise InputError(
-                f"no token: {self.where}: there is no such file: make it with 'mrcore token new' for a new cluster, "
-                "else with what 'mrcore token show' prints where the coordinator runs"
+                f"no token file at {self.where}: for a new cluster, create it with 'mrcore token new'; otherwise run "
+                "'mrcore token show' on the coordinator's machine, and copy its output into the file"
             )
         else:
             self._tokens = parse_tokens(read_secret(self._path), self.where)
@@ -159,7 +161,7 @@ class TokenSource:
         """
         tokens = self._current().of(kind)
         if not tokens:
-            raise UsageError(f"no {kind} token: {self.where}: ask for it where the coordinator runs")
+            raise UsageError(f"no {kind} token in {self.where}: get the token from the coordinator's machine")
         return tokens[0]
 
     def for_dialler(self, role: Role) -> bytes:
@@ -175,8 +177,8 @@ class TokenSource:
                 raise UsageError(no_peer_token(self.where))
             other_kind = SUBMIT if kind == JOIN else JOIN
             raise UsageError(
-                f"a {role.title} needs a {kind} token, not a {other_kind} token: {self.where}: "
-                f"copy what 'mrcore token show --{kind}' prints where the coordinator runs"
+                f"a {role.title} needs a {kind} token, not a {other_kind} token: {self.where}: run 'mrcore token "
+                f"show --{kind}' on the coordinator's machine, and copy its output"
             )
         return tokens.of(kind)[0]
 
@@ -199,7 +201,9 @@ class TokenSource:
         tokens = self._current()
         for kind in (JOIN, SUBMIT):
             if not tokens.of(kind):
-                raise UsageError(f"no {kind} token: {self.where}: make both with 'mrcore token new'")
+                raise UsageError(
+                    f"no {kind} token in {self.where}: create the join and submit tokens with 'mrcore token new'"
+                )
         return {role: tokens.of(kind) for role, kind in _KINDS.items() if tokens.of(kind)}
 
     def secret(self, kind: str) -> bytes:
@@ -236,7 +240,7 @@ class TokenSource:
 def no_peer_token(where: str) -> str:
     """Returns the error message for a token file that has no peer token."""
     return (
-        f"no peer token: {where}: run 'mrcore token new --replace' on one of the coordinators' machines, "
+        f"no peer token in {where}: run 'mrcore token new --replace' on one of the coordinators' machines, "
         "and copy the file to the others"
     )
 
@@ -265,7 +269,7 @@ def make_file(path: bytes, *, replace: bool) -> None:
             "that command"
         )
     if old is not None and not old.of(SUBMIT):
-        raise UsageError(f"no submit token: {shown(path)}: replace the tokens where the coordinator runs")
+        raise UsageError(f"no submit token in {shown(path)}: replace the tokens on the coordinator's machine instead")
     join, peer = [(new_token(kind), *(old.of(kind)[:1] if old else ())) for kind in (JOIN, PEER)]
     text = "\n".join(_lines(Tokens(join, (new_token(SUBMIT),), peer)))
     write_secret(path, f"{text}\n".encode(), replace=replace)

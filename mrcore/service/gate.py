@@ -100,14 +100,21 @@ class Gate:
         has_token = _token_of(request) is not None
         is_by_cookie = not has_token and self.cookie in request.cookies
         if is_by_cookie and request.method not in READING and "origin" not in request.headers:
-            raise Refusal(403, "wrong_origin", "a write with a cookie needs the Origin header: send a token")
+            raise Refusal(
+                403,
+                "wrong_origin",
+                "a write request that authenticates with a cookie needs the Origin header: add the header, or send "
+                "a token",
+            )
         if (caller := self.caller_of(request)) is None:
             raise self.refuse_unauthenticated(request, has_tried=has_token)
         if request.method not in READING and (wait_s := self._changes.take(caller.name)):
             raise _too_many(f"token {caller.name} exceeds {self._settings.rate:g} requests per second", wait_s)
         if not caller.may(scope):
             self._audit(caller, "was refused for its scope", request)
-            raise Refusal(403, "scope", f"token {caller.name} has scope {caller.scope}: this needs scope {scope}")
+            raise Refusal(
+                403, "scope", f"token {caller.name} has scope {caller.scope}, but this request needs scope {scope}"
+            )
         return caller
 
     def caller_of(self, request: Request) -> Caller | None:
@@ -123,8 +130,8 @@ class Gate:
             if wait_s := self._wrong.take(address_of(request)):
                 return _too_many("too many wrong tokens", wait_s)
             self._audit(Caller("", "viewer", address=address_of(request)), "was refused for a wrong token", request)
-        problem = "the token is wrong, revoked or expired" if has_tried else "no token"
-        remedy = "send 'Authorization: Bearer TOKEN' with one from 'mrcore token new --scope SCOPE'"
+        problem = "the token is wrong, revoked or expired" if has_tried else "the request has no token"
+        remedy = "send 'Authorization: Bearer TOKEN' with a token from 'mrcore token new --scope SCOPE'"
         return Refusal(401, "no_token", f"{problem}: {remedy}", {"WWW-Authenticate": "Bearer"})
 
     def _audit(self, caller: Caller, action: str, request: Request) -> None:

@@ -100,7 +100,7 @@ class JobController:
         if (row := self._database.row(key_query, who.name, key)) is not None:
             return self._repeat(row, digest)
         if len(self._watch.queue) + self._coming >= self._settings.queued_max:
-            detail = f"the queue is full: {self._settings.queued_max:,} jobs wait: try again later"
+            detail = f"the queue is full: {self._settings.queued_max:,} jobs are waiting: try again later"
             raise Refusal(429, "queue_full", detail, {"Retry-After": "10"})
         self._coming += 1
         try:
@@ -185,10 +185,14 @@ class JobController:
             try:
                 record.request_cancel()
             except MrcoreError as error:
-                remedy = "cancel it with keep, which writes nothing"
+                remedy = "cancel the job with the 'keep' option, which needs no disk space"
                 raise Refusal(507, "disk_full", f"cannot write into the record of job {identity}: {remedy}") from error
         elif order_of(record) is None:  # its process may be a user's notebook
-            raise Refusal(409, "not_served", f"job {identity} was not submitted here: cancel it without keep")
+            raise Refusal(
+                409,
+                "not_served",
+                f"job {identity} was not submitted to this service: cancel it without the 'keep' option",
+            )
         else:
             _interrupt(record)
 
@@ -200,14 +204,24 @@ class JobController:
             state = job.state if record is None else state
             raise Refusal(409, "not_resumable", f"job {identity} is {state}: there is nothing to resume")
         if (order := order_of(record)) is None:
-            raise Refusal(409, "not_served", f"job {identity} was not submitted here: run it again with --resume")
+            raise Refusal(
+                409, "not_served", f"job {identity} was not submitted to this service: run it again with --resume"
+            )
         if server_kind(order.submission.output):
             remedy = "check whether its rows have arrived, and submit it again if not"
-            raise Refusal(409, "not_resumable", f"job {identity} writes to a topic or a database: {remedy}")
+            raise Refusal(
+                409,
+                "not_resumable",
+                f"cannot resume job {identity}, because it writes to a topic or a database: {remedy}",
+            )
         try:
             submission = msgspec.structs.replace(order.submission, env=load_variables(order.variables))
         except MrcoreError as error:
-            raise Refusal(409, "not_resumable", f"the variables of job {identity} are gone: submit it again") from error
+            raise Refusal(
+                409,
+                "not_resumable",
+                f"cannot load the saved environment variables of job {identity}: submit the job again",
+            ) from error
         can_resume = "resume" in self._settings.grammar.verbs.get(submission.verb, ())
         # Otherwise sort writes a single file.
         can_resume &= submission.verb != "sort" or (submission.output or "").endswith("/")

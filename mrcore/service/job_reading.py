@@ -69,7 +69,7 @@ def job_of(record: StoredJob) -> Job:
     job.stage, job.stages = _field(status, "stage", tuple[int, int], (0, 0))
     job.phases = _phases(status, job)
     if state == "crashed":
-        job.error = "its process died: see its log, and resume it"
+        job.error = "the job's process died: see its log, and resume the job"
     if state == RUNNING:
         job.workers = _field(status, "workers", int, 0)
         job.status = _field(status, "said", str, "")[:TEXT_MAX]

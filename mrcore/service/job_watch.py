@@ -285,7 +285,10 @@ class JobWatch:
             self._changes.tell(identity, "deleted", {"id": identity})
             return
         try:
-            error = f"its process exited immediately with status {followed.status}: resume it, or see 'mrcore doctor'"
+            error = (
+                f"the job's process exited immediately with status {followed.status}: resume the job, or run 'mrcore "
+                "doctor'"
+            )
             self.end_unrun(order, "failed", error)
         except OSError as write_error:  # probably the same error that stopped its process
             del self._followed[identity]

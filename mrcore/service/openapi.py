@@ -20,7 +20,9 @@ _REF = "#/components/schemas/{name}"
 _PARAMETER = re.compile(r"\{(\w+)(?::path)?\}")
 _ATTRIBUTE = re.compile(r"^    ([\w, ]+): (.*(?:\n        .*)*)", re.MULTILINE)
 _HEADERS = {
-    "Idempotency-Key": "Up to 200 characters. The same key and body from one token return the same job, for 7 days.",
+    "Idempotency-Key": (
+        "Up to 200 characters. For 7 days, a repeated request with the same key, body and token returns the same job."
+    ),
     "traceparent": "W3C Trace Context: the parent of the job's span.",
     "Range": "A single byte range.",
     "If-Range": "The range applies only if this is still the ETag.",

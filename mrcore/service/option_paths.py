@@ -56,5 +56,8 @@ def _shipped(allowed: Allowed, value: str) -> str:
         name = os.path.basename(value.rstrip("/"))
     resolved = f"{allowed.resolve(path)}#{name}"
     if "," in resolved or "/" in name:
-        raise UsageError(f"cannot ship {value}: its real path has a comma, or its name a slash: rename it")
+        raise UsageError(
+            f"cannot ship {value}: its resolved path contains a comma, or the name after '#' contains a slash: "
+            "rename it"
+        )
     return resolved

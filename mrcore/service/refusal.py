@@ -48,4 +48,8 @@ def disk_refusal(error: OSError) -> Refusal:
 
 def disk_full() -> Refusal:
     """Returns the 507 error for a full state directory."""
-    return Refusal(507, "disk_full", "no space left: the state directory of the service: tell its admin, and try again")
+    return Refusal(
+        507,
+        "disk_full",
+        "no space left in the service's state directory: ask the administrator to free some, and try again",
+    )

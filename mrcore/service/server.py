@@ -78,7 +78,7 @@ class HttpService:
                 with contextlib.closing(connect(self.folder)) as db:
                     token = own_token(db, self.folder)
                     for identity in drop_damaged_rows(db):
-                        note(f"job {identity} was queued, and its database row is damaged: submit it again")
+                        note(f"queued job {identity} cannot run, because its database row is damaged: submit it again")
                 database = stack.enter_context(contextlib.closing(Database(self.folder, self._fail)))
                 self._service = Service(settings, self.folder, database, note)
                 os.write(lock, self.url.encode())

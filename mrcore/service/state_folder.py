@@ -58,7 +58,8 @@ def lock_state(folder: str) -> int:
             time.sleep(0.02)
     url_hint = f", at {url}" if (url := _read(folder, "lock")) else ""
     raise UsageError(
-        f"another service uses this state: {shown(folder)}{url_hint}: use that one, or name another --state"
+        f"another service uses this state directory: {shown(folder)}{url_hint}: use that service, or choose another "
+        "directory with --state"
     )
 
 

@@ -67,7 +67,9 @@ class StreamController:
     async def detail(self, identity: str) -> StreamDetail:
         """Returns the full description of a stream."""
         if (stream := await asyncio.to_thread(find_stream, identity)) is None:
-            raise Refusal(404, "no_stream", f"no stream {identity}: it was deleted or never existed: see the list")
+            raise Refusal(
+                404, "no_stream", f"no stream {identity}: it was deleted or never existed: see 'mrcore stream list'"
+            )
         return self._now(stream)
 
     def _now(self, stream: S) -> S:
@@ -103,7 +105,12 @@ class StreamController:
         async with self._changing:
             row = self._database.row("SELECT digest, id FROM keys WHERE owner = ? AND key = ?", caller.name, key)
             if row is not None and row[0] != digest:
-                raise Refusal(422, "key_used", f"this Idempotency-Key was used for {row[1]}: choose another")
+                raise Refusal(
+                    422,
+                    "key_used",
+                    f"this Idempotency-Key was used for a different request, which started {row[1]}: choose another "
+                    "key",
+                )
             if row is not None:
                 return brief(await self.detail(row[1]))
             folder, order = await asyncio.to_thread(self._prepare, caller, submission, expected_id)
@@ -166,10 +173,16 @@ class StreamController:
             owner = _check_owner(caller, existing).owner or owner
             if self._now(existing).state in ALIVE:
                 raise Refusal(
-                    409, "already_running", f"stream {existing.id} uses this state: {new.state}: stop it first"
+                    409,
+                    "already_running",
+                    f"stream {existing.id} is already using the state directory {new.state}: stop it first",
                 )
             if existing.state == "drained" and os.path.isdir(state):
-                raise Refusal(409, "drained", f"stream {existing.id} was drained: name another state and output")
+                raise Refusal(
+                    409,
+                    "drained",
+                    f"stream {existing.id} was drained and cannot continue: choose another state directory and output",
+                )
         self._check_room(folder.id)
         words = self._lines.of_stream(new, state, Submitter(owner, caller.may("admin")))
         settings = self._settings
@@ -188,10 +201,14 @@ class StreamController:
         streams_max = self._settings.streams_max
         others = [folder for folder in map(StreamFolder, stream_ids) if folder.id != identity]
         if sum([folder.is_alive or (counts_waiting and _is_restarting(folder)) for folder in others]) >= streams_max:
-            remedy = "stop one, or ask for a higher limit"
+            remedy = "stop a stream, or ask the administrator for a higher limit"
             raise Refusal(409, "too_many", f"the --streams limit is reached ({streams_max}): {remedy}")
         if len(stream_ids) >= KEPT_MAX and identity not in stream_ids:
-            raise Refusal(409, "too_many", f"the service knows {KEPT_MAX:,} streams: delete some that have ended")
+            raise Refusal(
+                409,
+                "too_many",
+                f"the service has reached its limit of {KEPT_MAX:,} recorded streams: delete some that have ended",
+            )
 
     # ---- ending -----------------------------------------------------------------------------------
 
@@ -201,10 +218,10 @@ class StreamController:
             stream = _check_owner(who, await self.detail(identity))
             folder = StreamFolder(identity)
             if stream.state not in (("running", "draining") if action == "drain" else (*ALIVE, "restarting")):
-                remedy = "drain it when it runs" if action == "drain" else "there is nothing to stop"
+                remedy = "only a running stream can be drained" if action == "drain" else "there is nothing to stop"
                 raise Refusal(409, "not_running", f"not running: stream {identity}: it is {stream.state}: {remedy}")
             if action == "kill" and stream.state in ALIVE and not folder.is_alive:  # it may be a user's notebook
-                raise _not_served(identity, "stop it without kill")
+                raise _not_served(identity, "stop it without the 'kill' option")
             await asyncio.to_thread(folder.keep_down)
             if stream.state == "restarting":
                 with contextlib.suppress(OSError):  # then it stays crashed or failed
@@ -265,4 +282,4 @@ def _check_owner(caller: Caller, stream: StreamDetail) -> StreamDetail:
 
 
 def _not_served(identity: str, remedy: str) -> Refusal:
-    return Refusal(409, "not_served", f"stream {identity} was not started here: {remedy}")
+    return Refusal(409, "not_served", f"stream {identity} was not started by this service: {remedy}")

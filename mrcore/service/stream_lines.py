@@ -73,7 +73,8 @@ class StreamLines(CommandLines):
         if (requested := submission.resources.memory) is not None:
             if not 0 < (memory := parse_size(requested)) <= self._settings.memory:
                 raise UsageError(
-                    f"memory {requested}: this service has {show_size(self._settings.memory)}: ask for less"
+                    f"the requested memory of {requested} is out of range: ask for more than 0 and at most this "
+                    f"service's {show_size(self._settings.memory)}"
                 )
             yield f"--memory={memory}"
 
@@ -101,7 +102,7 @@ class StreamLines(CommandLines):
                 *submission.arguments,
             ]
         if submission.file or submission.bundle or submission.arguments:
-            raise UsageError(f"{submission.verb} takes no file, bundle or arguments: omit them, or use the verb run")
+            raise UsageError(f"{submission.verb} takes no file, bundle or arguments: omit them, or set 'verb' to 'run'")
         if not inputs:
             raise UsageError("no input: name files or folders as inputs")
         return inputs

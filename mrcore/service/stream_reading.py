@@ -183,8 +183,8 @@ def _metrics_of_each(streams: list[Stream]) -> list[Metric]:
 
     up = metric("up", "1 if the stream runs.")
     restarts = metric("restarts_total", "Restarts by the service since the last manual start.")
-    unread = metric("unread_messages", "Offsets of all its partitions that the stream has not read yet.")
-    outages = metric("outages", "Servers for which the stream waits.")
+    unread = metric("unread_messages", "Number of offsets that the stream has not read yet, over all partitions.")
+    outages = metric("outages", "Unavailable servers that the stream is waiting for.")
     counters = {
         name: metric(f"{name}_total", f"{description}, over all runs.") for name, description in _COUNTED.items()
     }
@@ -222,8 +222,8 @@ def _metrics_of_operators(streams: list[Stream]) -> list[Metric]:
         for name, description in (
             ("watermark_seconds", "The operator's watermark in seconds since 1970, if event time is UTC."),
             ("state_bytes", "Size of the operator's state."),
-            ("rows_in_total", "Rows that the operator has taken since the stream was started."),
-            ("rows_out_total", "Rows that the operator has made since the stream was started."),
+            ("rows_in_total", "Rows that the operator has received since the stream was started."),
+            ("rows_out_total", "Rows that the operator has emitted since the stream was started."),
             ("silent_seconds", "How long a source has been silent while it holds back other sources; else 0."),
         )
     ]
@@ -281,7 +281,7 @@ def _stream_of(
             stream.state = _STATES.get(outcome, "failed")
             stream.error = plain_text(record.error) or None
         else:
-            stream.error = "its process was killed, or has died: see its log"
+            stream.error = "the stream's process was killed, or has died: see its log"
         if is_wanted and stream.state in ("crashed", "failed") and not (end and end.is_permanent):
             stream.state = "restarting"
         stream.restarts = order.restarts_total

@@ -190,11 +190,15 @@ class StreamRestarts:
         pending.restarts += 1
         try:
             if find_record(os.fsencode(order.state)) is not None and not os.path.isdir(order.state):
-                raise Refusal(409, "state_gone", f"its state is gone: {order.state}: start it manually, from scratch")
+                raise Refusal(
+                    409,
+                    "state_gone",
+                    f"the stream's state directory is gone: {order.state}: start the stream manually, from scratch",
+                )
             counts = {"restarts": pending.restarts, "restarts_total": order.restarts_total + 1}
             await self._restart(folder, replace(order, **counts, last_error=end.error))
         except (Refusal, OSError) as error:
-            pending.end = StreamEnd("failed", f"it cannot be started: {error}")
+            pending.end = StreamEnd("failed", f"the stream cannot be started: {error}")
             await self._schedule(folder, pending)
 
     def _forget(self, folder: StreamFolder) -> None:
@@ -207,9 +211,9 @@ def _cause(status: int, stream: StreamDetail | None) -> str:
     """Returns the error message for a process that exited without recording why."""
     if status < 0:
         hint = ", perhaps for lack of memory" if -status == signal.SIGKILL else ""
-        return f"its process was killed by signal {-status}{hint}: see its log"
+        return f"the stream's process was killed by signal {-status}{hint}: see its log"
     if status > 0:
-        return f"its process exited with status {status}: see its log"
+        return f"the stream's process exited with status {status}: see its log"
     return (stream.error if stream else None) or ""
 
 

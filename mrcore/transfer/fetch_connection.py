@@ -119,7 +119,7 @@ class FetchConnection:
         try:
             family, kind, protocol, _, address = socket.getaddrinfo(host.strip("[]"), port, type=socket.SOCK_STREAM)[0]
         except (UnicodeError, OverflowError) as error:
-            raise ProtocolError(f"not an address: {self._address!r}") from error
+            raise ProtocolError(f"invalid worker address: {self._address!r}") from error
         self._replace(socket.socket(family, kind, protocol))
         if self._in_small_packets:
             self._peer.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT_BYTES)

@@ -91,7 +91,8 @@ class Fetcher:
         folder: the target directory. Slices are named by :func:`mrcore.engine.environment.slice_name`. No other fetcher
             may fetch the same file into it at the same time.
         job, key: the job whose files are fetched, and its key.
-        tell: called for each file that has arrived or is unavailable, and once with a local error, such as a full disk,
+        report: called for each file that has arrived or is unavailable, and once with a local error, such as a full
+            disk,
             which stops all fetching. It may be called from several threads at once, and may call :meth:`add`.
         tls: the client context for data ports that use TLS.
         disk: the budget from which a file's size is reserved before it is written.

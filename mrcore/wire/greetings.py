@@ -197,7 +197,7 @@ def _decode_hello(payload: bytes) -> Hello:
 def _decode_versions(*numbers: int) -> Versions:
     versions = Versions(Version(*numbers[:2]), Version(*numbers[2:]))
     if versions.oldest > versions.newest:
-        raise ProtocolError(f"invalid version range {versions}: the first is the newer one")
+        raise ProtocolError(f"invalid version range {versions}: the minimum is newer than the maximum")
     return versions
 
 

@@ -314,7 +314,10 @@ def error_of(
         case Event.REFUSAL_RECEIVED if refusal:
             return _refusal_error(name, title, refusal, own_hello)
         case Event.HELLO_REFLECTED if peer and peer.role.dials is own_hello.role.dials:
-            return AuthenticationError(f"the peer is a {title}: connect workers and drivers to a coordinator")
+            return AuthenticationError(
+                f"the peer is a {title}, which is the wrong role for this connection: connect workers and drivers to "
+                "a coordinator"
+            )
         case Event.HELLO_REFLECTED:
             return AuthenticationError(f"{name} sent our own nonce back: possible reflection attack")
         case Event.PROOF_FAILED:
@@ -332,7 +335,7 @@ def error_of(
 def _versions_error(name: str, title: str, theirs: Versions, hello: Hello) -> ProtocolError:
     older = title if theirs.newest < hello.versions.newest else hello.role.title
     return ProtocolError(
-        f"{name} speaks version {theirs} of the protocol, this {hello.role.title} {hello.versions}: "
+        f"{name} speaks version {theirs} of the protocol, but this {hello.role.title} speaks {hello.versions}: "
         f"install the newer release of mrcore where the {older} runs"
     )
 

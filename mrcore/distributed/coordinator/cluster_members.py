@@ -163,7 +163,9 @@ class ClusterMembers:
                 port, number = open_data_port(self._folder, endpoint.family, host, number)
             except MrcoreError:  # another program uses the port
                 port, number = open_data_port(self._folder, endpoint.family, host, 0)
-                self._server.note(f"membership uses port {number}, because port {endpoint.place[1] - 1} is in use")
+                self._server.note(
+                    f"the membership protocol uses port {number}, because port {endpoint.place[1] - 1} is in use"
+                )
             ports.append(port)
             if host in ("0.0.0.0", "::") and self._server.public_host:
                 host = self._server.public_host
@@ -178,7 +180,7 @@ class ClusterMembers:
             port.close()
         self._is_opening = False
         self._next_try = time.monotonic() + AGAIN_S
-        self._server.note(f"membership has not started yet: {error}")
+        self._server.note(f"the membership protocol has not started yet: {error}")
 
     def _begin(self, addresses: tuple[str, ...], ports: list[SegmentServer]) -> None:
         """Starts the membership node on the opened ports, unless this object was closed in the meantime."""
@@ -230,9 +232,9 @@ class ClusterMembers:
 class _Survey:
     """Asks every ring member for its neighbours, and replies with a view of the ring once all queries have ended."""
 
-    def __init__(self, node: MemberNode | None, say: Callable[[View], None]) -> None:
+    def __init__(self, node: MemberNode | None, reply: Callable[[View], None]) -> None:
         self._node = node
-        self._say = say
+        self._say = reply
         self._ends: list[EndVisit] = []
         self._left = 0 if node is None else node.ring.survey(self._take)
         if not self._left:

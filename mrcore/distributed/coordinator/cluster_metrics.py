@@ -159,7 +159,13 @@ class ClusterMetrics:
         yield Metric("mrcore_cluster_info", "Always 1; the label has the version.", "version").set(1, __version__)
         drivers = Counter(job.driver for job in view.jobs)
         states = Counter(worker.state for worker in view.workers)
-        yield _each("mrcore_cluster_jobs", "Jobs, by their driver.", "state", ("here", "away", "detached"), drivers)
+        yield _each(
+            "mrcore_cluster_jobs",
+            "Jobs, by the connection state of their driver.",
+            "state",
+            ("here", "away", "detached"),
+            drivers,
+        )
         running = Counter(_phase_of(attempt) for worker in workers for attempt in worker.attempts)
         yield _each("mrcore_cluster_tasks_running", "Running attempts.", "phase", PHASES, running)
         waiting = sum(max(0, job.tasks - job.done - job.running) for job in view.jobs)
@@ -167,7 +173,7 @@ class ClusterMetrics:
         yield _each("mrcore_workers", "Workers known to the coordinator.", "state", STATES, states)
         free = sum(max(0, worker.slots - worker.busy) for worker in view.workers if worker.state == "live")
         slots = Counter(busy=running.total(), free=free)
-        yield _each("mrcore_slots", "Slots; only live workers have free ones.", "state", slots, slots)
+        yield _each("mrcore_slots", "Task slots, by state. Only live workers have free slots.", "state", slots, slots)
         connected = [worker.name for worker in view.workers if worker.state in ("live", "avoided", "draining")]
         disks = [self._beats[name].disk for name in connected if name in self._beats]
         disk = Counter(used=sum(used for used, _ in disks), free=sum(free_bytes for _, free_bytes in disks))

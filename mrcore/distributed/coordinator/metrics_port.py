@@ -38,7 +38,8 @@ ANSWERING_MAX = 64  # the limit on connections whose response is still being sen
 # A placeholder identity, because a listener hands over only connections that have one.
 _ANYBODY = Peer(Role.DRIVER, "scraper", SPOKEN.newest, is_newer=False)
 _NO_TOKEN = (
-    "no metrics token: header Authorization: send 'Bearer' followed by the output of 'mrcore token show --metrics'"
+    "no valid metrics token: send the header 'Authorization: Bearer TOKEN', where TOKEN is the output of 'mrcore "
+    "token show --metrics'"
 )
 
 

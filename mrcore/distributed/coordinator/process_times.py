@@ -11,7 +11,9 @@ class ProcessTimes:
     """Histograms of loop iteration and journal sync times. Used only on the coordinator's event loop thread."""
 
     def __init__(self) -> None:
-        self._loop = Histogram("mrcore_loop_seconds", "Iterations of the coordinator's loop.", bounds=BOUNDS)
+        self._loop = Histogram(
+            "mrcore_loop_seconds", "Duration of the coordinator's event loop iterations.", bounds=BOUNDS
+        )
         self._sync = Histogram("mrcore_journal_sync_seconds", "Time until records were durable.", bounds=BOUNDS)
         self._is_used = False
 

@@ -56,10 +56,10 @@ class WorkerEnd:
         host: the host name that the worker reported.
     """
 
-    def __init__(self, server: ClusterServer, known: Known) -> None:
+    def __init__(self, server: ClusterServer, authenticated: Known) -> None:
         self._server = server
-        self._connection = known.connection
-        self._session: Session = server.coordinator.admit(known.connection, known.peer)
+        self._connection = authenticated.connection
+        self._session: Session = server.coordinator.admit(authenticated.connection, authenticated.peer)
         self._unread: bytes | None = b""  # bytes buffered during the admission check; None after it
         self._is_checked = False  # whether the admission check has started
         self._frames = StampedFrames(server.clock, wire.FROM_WORKER_BYTES_MAX)
@@ -119,7 +119,7 @@ class WorkerEnd:
         """
         self._asks.append(message)
         if len(self._asks) > ASKS_MAX:
-            raise ProtocolError("the worker requests file pieces faster than it reads them")
+            raise ProtocolError("the worker requests file chunks faster than it reads them")
         self._give()
 
     def _give(self) -> None:
@@ -218,10 +218,10 @@ def _heard(connection: PeerConnection, time: Time, size_max: int = RECEIVE_BYTES
 class DriverEnd:
     """The coordinator's end of a driver's connection."""
 
-    def __init__(self, server: ClusterServer, known: Known) -> None:
+    def __init__(self, server: ClusterServer, authenticated: Known) -> None:
         self._server = server
-        self._connection = known.connection
-        self._who = known.peer.identity
+        self._connection = authenticated.connection
+        self._who = authenticated.peer.identity
         self._frames = StampedFrames(server.clock, FROM_DRIVER_BYTES_MAX)
         self._driver_session: DriverSession | None = None
 

@@ -21,11 +21,11 @@ class StepSnapshots:
     """The snapshots of steps that drivers wait for.
 
     Args:
-        tell: sends a message to the driver of a step.
+        send: sends a message to the driver of a step.
     """
 
-    def __init__(self, tell: Callable[[str, StepKnown], None]) -> None:
-        self._tell = tell
+    def __init__(self, send: Callable[[str, StepKnown], None]) -> None:
+        self._tell = send
         self._wanted: dict[str, None] = {}
         self._taken: dict[str, bytes] = {}
 

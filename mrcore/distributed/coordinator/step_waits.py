@@ -26,13 +26,13 @@ class StepWaits:
     """Tracks stalled steps and reports why they are waiting.
 
     Args:
-        why: returns the reason why a step is waiting, or "" if it is not.
-        tell: reports a step and its reason to the driver. The reason is "" when the step resumes.
+        wait_reason: returns the reason why a step is waiting, or "" if it is not.
+        report: reports a step and its reason to the driver. The reason is "" when the step resumes.
     """
 
-    def __init__(self, why: Callable[[str], str], tell: Callable[[str, str], None]) -> None:
-        self._why = why
-        self._tell = tell
+    def __init__(self, wait_reason: Callable[[str], str], report: Callable[[str, str], None]) -> None:
+        self._why = wait_reason
+        self._tell = report
         self._waits: dict[str, _Wait] = {}
         self._next_look = 0.0
 

@@ -130,7 +130,9 @@ class DaskPool:
         except ValueError as error:
             raise UsageError(f"invalid Dask address: {self._address}: {error}: write tcp://HOST:8786") from error
         except OSError as error:
-            raise MrcoreError(f"no answer: {self.title}: check the address, and whether its scheduler runs") from error
+            raise MrcoreError(
+                f"no answer from {self.title}: check the address, and whether its scheduler is running"
+            ) from error
 
     async def nodes(self) -> Mapping[str, Node]:
         """Asks the scheduler for its workers."""

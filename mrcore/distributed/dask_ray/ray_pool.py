@@ -113,7 +113,7 @@ class RayPool:
             await await_connection(self._connect(), self._address, _CONNECT_S)
         except OSError as error:
             remedy = "check that it is running, or use the address that 'ray start --head' printed"
-            raise MrcoreError(f"no answer: {self.title}: {remedy}") from error
+            raise MrcoreError(f"no answer from {self.title}: {remedy}") from error
         except (RuntimeError, ValueError) as error:  # Ray's message includes a remedy, such as for its token
             raise MrcoreError(f"cannot connect to {self.title}: {error}") from error
         self._is_ours = True

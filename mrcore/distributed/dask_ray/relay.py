@@ -166,13 +166,15 @@ class Relay:
             node_build = (await self._pool.call(self._name, "build")).decode()
         except ImportError as error:
             problem = f"{self._pool.title} cannot import mrcore on {self._node.host} (node {self._name})"
-            text = f"{problem}: {error}: install it in that node's environment, as here ({local_build})"
+            text = (
+                f"{problem}: {error}: install it in that node's environment, with the driver's versions ({local_build})"
+            )
             self._driver.note(text)  # the job continues if other nodes have mrcore
             raise MrcoreError(text) from error
         if node_build != local_build:
             raise UsageError(
                 f"different versions: {self._pool.title} has {node_build} on {self._node.host} (node {self._name}), "
-                f"and this program {local_build}: install the same ones"
+                f"but this program has {local_build}: install the same versions on both"
             )
 
     async def _start(self) -> Greeting:

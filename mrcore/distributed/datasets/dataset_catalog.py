@@ -448,4 +448,4 @@ def _summarize(dataset: DatasetWritten, upkeep: PartUpkeep) -> wire.SeenDataset:
 
 
 def _unknown(name: str) -> str:
-    return f"no dataset {name}: 'mrcore cluster ls' lists them"
+    return f"no dataset {name}: 'mrcore cluster ls' lists the existing datasets"

@@ -32,8 +32,8 @@ class Orphans:
         if (worker, dataset) not in self._foreign and len(self._foreign) < FOREIGN_MAX:
             self._foreign[worker, dataset] = None
             self._note(
-                f"{worker} has parts of another cluster's dataset, and keeps them: {dataset}: if it belongs to this "
-                "cluster, start the coordinator with its earlier --state"
+                f"{worker} has parts of another cluster's dataset {dataset}, and keeps them: if the dataset does "
+                "belong to this cluster, start the coordinator with its earlier --state directory"
             )
 
     def look(self, unknown: Iterable[str], now: float) -> list[str]:

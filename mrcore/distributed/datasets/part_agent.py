@@ -56,7 +56,7 @@ class PartAgent:
         addresses: the addresses of the worker's data port.
         server: the server on that port.
         disk: the disk budget for all of the worker's files.
-        say: sends a report to the coordinator, preserving order. It must be thread-safe and must not block.
+        report: sends a report to the coordinator, preserving order. It must be thread-safe and must not block.
         note: writes a line to the log.
         scrub_s: see :class:`mrcore.distributed.datasets.part_scrubber.PartScrubber`.
     """
@@ -67,18 +67,18 @@ class PartAgent:
         addresses: tuple[str, ...],
         server: SegmentServer,
         disk: DiskBudget,
-        say: Callable[[DatasetNews], None],
+        report: Callable[[DatasetNews], None],
         note: Callable[[str], None],
         scrub_s: float | None = None,
     ) -> None:
         self._jobs = os.path.join(folder, b"jobs")
         self._addresses = addresses
-        self._say = say
+        self._say = report
         self._store = PartStore(
             os.path.join(folder, b"datasets"),
             disk,
-            lambda part: say(PartsHeld(False, (part,))),
-            lambda dataset, part, reason: say(PartGone(dataset, part, clipped(reason, TEXT_MAX))),
+            lambda part: report(PartsHeld(False, (part,))),
+            lambda dataset, part, reason: report(PartGone(dataset, part, clipped(reason, TEXT_MAX))),
             note,
         )
         self._port = PartPort(self._store, server)

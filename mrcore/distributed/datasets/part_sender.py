@@ -127,7 +127,7 @@ def _take_answer(connection: DataConnection, address: str) -> None:
     """Reads the reply to one piece, and raises an error unless the worker stored it."""
     answer = connection.answer()
     if answer.kind is Kind.FULL:
-        remedy = "free some, or raise its --disk"
+        remedy = "free some disk space, or raise the worker's --disk"
         raise DiskFullError(f"no space left for parts of datasets on the worker at {address}: {remedy}")
     if answer.kind is not Kind.STORED:
         raise ProtocolError(f"the worker rejected the upload with the status {answer.kind.name.lower()}")

@@ -268,7 +268,10 @@ class PartStore:
         with self._coming_to(facts.dataset), self._ends[facts.part % _ENDS]:
             if not replaces and self.has(facts.dataset, facts.part):
                 self.abandon(facts.dataset, writer)
-                raise CorruptionError(f"a different part already exists: {shown(self.path(facts.dataset, facts.part))}")
+                raise CorruptionError(
+                    "the dataset part already exists with different contents: "
+                    f"{shown(self.path(facts.dataset, facts.part))}"
+                )
             self._count(facts.dataset, -1)  # release the count that begin() took for the writer
             writer.finish(self.path(facts.dataset, facts.part), facts.size_bytes, facts.check)
             return self._take(facts)

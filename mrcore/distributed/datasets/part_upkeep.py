@@ -66,7 +66,7 @@ class PartUpkeep:
     Used only on the coordinator's thread. All times are seconds on the same clock.
 
     Args:
-        say: sends an order to a worker.
+        send_order: sends an order to a worker.
         now: the current time.
 
     Attributes:
@@ -74,8 +74,8 @@ class PartUpkeep:
         present: the available workers, by name.
     """
 
-    def __init__(self, say: Callable[[str, DatasetOrder], None], now: float) -> None:
-        self._say = say
+    def __init__(self, send_order: Callable[[str, DatasetOrder], None], now: float) -> None:
+        self._say = send_order
         self._began = now
         self.places = PartPlaces()
         self.present = dict[str, Holder]()

@@ -42,7 +42,8 @@ def told_cost(extra_runs: int, workers: int) -> str:
     if 0 < workers < times:
         available = "is 1 worker" if workers == 1 else f"are {workers} workers"
         raise UsageError(
-            f"--verify-tasks {extra_runs} needs {times} workers, and there {available}: start more, or omit it"
+            f"--verify-tasks {extra_runs} needs {times} workers, but there {available}: start more workers, or omit "
+            "the option"
         )
     return f"each task runs {times} times, on different workers: the job takes about {times} times the processor time"
 
@@ -85,6 +86,6 @@ def told_eviction(record: WorkerEvicted, shown: Callable[[AttemptId], AttemptId]
     attempt = shown(AttemptId(record.job, record.stage, record.task, record.attempt))
     others = " and ".join([f"{worker} (attempt {number})" for number, worker in record.others])
     return (
-        f"worker {record.worker} is evicted: its result of {attempt} is {record.digest.hex()[:_DIGITS]}, and that of "
-        f"{others} is {record.others_digest.hex()[:_DIGITS]}"
+        f"worker {record.worker} is evicted: its result of {attempt} has digest {record.digest.hex()[:_DIGITS]}, but "
+        f"{others} computed {record.others_digest.hex()[:_DIGITS]}"
     )

@@ -78,7 +78,7 @@ def check_tasks(submission: Submission, size_of: Callable[[str], int]) -> None:
     ):
         raise UsageError("the coordinator does not have the tasks of this step: run the job again")
     if (tasks := sum(stage.tasks for stage in submission.stages)) > TASKS_MAX:  # stages may name the same blob
-        raise UsageError(f"the step has {tasks:,} tasks: up to {TASKS_MAX:,} are possible")
+        raise UsageError(f"the step has {tasks:,} tasks, but the limit is {TASKS_MAX:,}")
 
 
 def encode_payload(payload: Payload) -> bytes:

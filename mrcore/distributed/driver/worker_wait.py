@@ -65,4 +65,4 @@ def _reason(view: View) -> str:
     for worker in view.workers:
         if worker.state in _READY and worker.build != own_build():
             return f"{worker.name} has {worker.build}: install {own_build()} there"
-    return "start more, see their logs, or wait longer"
+    return "start more workers, see their logs, or wait longer"

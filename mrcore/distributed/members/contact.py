@@ -51,7 +51,7 @@ def parse_contact(text: str) -> Contact:
     """
     match = _CONTACT.fullmatch(text)
     if match is None or len(text) > ADDRESS_MAX:
-        raise ProtocolError(f"invalid member contact: {text[:ADDRESS_MAX]!r}")
+        raise ProtocolError(f"invalid contact address of a cluster member: {text[:ADDRESS_MAX]!r}")
     return Contact(match[1], int(match[2], 36), tuple(match[3].split(",")), int(match[4] or "0", 36))
 
 

@@ -55,7 +55,7 @@ class Ring:
 
     Args:
         me: this process's contact, with an incarnation that no ring has seen.
-        say: sends a message body to a member's addresses.
+        send: sends a message body to a member's addresses.
         announce: called with this process's contact whenever it joins or leaves a ring.
         rng: generates numbers that peers must not be able to guess.
         note: writes a line to the log.
@@ -70,13 +70,13 @@ class Ring:
     def __init__(
         self,
         me: Contact,
-        say: Callable[[tuple[str, ...], bytes], None],
+        send: Callable[[tuple[str, ...], bytes], None],
         announce: Callable[[Contact], None],
         rng: random.Random,
         note: Callable[[str], None],
     ) -> None:
         self.me = me
-        self._say = say
+        self._say = send
         self._announce = announce
         self._rng = rng
         self._note = note
@@ -215,7 +215,9 @@ class Ring:
         (number,) = _RING.unpack_from(body)
         message = messages.decode(body[_RING.size :])
         if not all(_is_known(member) for member in messages.members_in(message) if member.name):
-            raise ProtocolError("a ring message names a member at the wrong position")
+            raise ProtocolError(
+                "a hash ring message lists a member at a position that does not match the member's name"
+            )
         if number == self.number:
             self._do(self.node.handle_message(message))
 

@@ -50,7 +50,7 @@ class WorkerMember:
         try:
             return cls(loop, me, (port,), note)
         except UsageError as error:
-            note(f"this worker cannot join the membership: {error}")
+            note(f"this worker cannot join the membership protocol: {error}")
             return None
 
     def look_after(self, jobs: Iterable[Seeker], *, has_coordinator: bool) -> None:

@@ -63,7 +63,10 @@ def make_keys(folder: bytes, addresses: Sequence[Address], *, replace: bool = Fa
         OutputExistsError: the files already exist, or cannot be written.
     """
     if len(addresses) % 3 != 1 or len(addresses) < 4:
-        raise UsageError(f"--peers names {len(addresses)} coordinators: use 4 for 1 Byzantine fault, 7 for 2, 10 for 3")
+        raise UsageError(
+            f"--peers names {len(addresses)} coordinators, but tolerating f Byzantine faults needs 3f + 1: use 4 for "
+            "1 fault, 7 for 2, or 10 for 3"
+        )
     if len({*addresses}) < len(addresses):
         raise UsageError("--peers names a coordinator twice: give each its own address")
     owner, serial, state = (
@@ -118,5 +121,5 @@ def _earlier(folder: bytes, size: int) -> tuple[SigningKey, int, bytes]:
     members = decode_membership(tokens.secret(GROUP), tokens.where)
     if size != len(members.addresses):  # with another size, past agreements would no longer be quorums
         remedy = "name the same number, or create a new cluster without --replace"
-        raise UsageError(f"--peers names {size} coordinators, and the cluster has {len(members.addresses)}: {remedy}")
+        raise UsageError(f"--peers names {size} coordinators, but the cluster has {len(members.addresses)}: {remedy}")
     return SigningKey(tokens.secret(SIGN)), members.serial + 1, tokens.secret(STATE)

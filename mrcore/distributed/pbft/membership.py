@@ -89,8 +89,8 @@ def decode_membership(data: bytes, where: str) -> Membership:
     size = len(membership.coordinators)
     if size != len(membership.addresses) or size % 3 != 1:
         raise InputError(
-            f"the list of coordinators has {size} keys for {len(membership.addresses)} coordinators: {where}: copy "
-            "the file again"
+            f"the list of coordinators has {size} keys for {len(membership.addresses)} coordinators, but needs 3f + "
+            f"1 coordinators (4, 7, ...) with one key each: {where}: copy the file again"
         )
     if not SignatureVerifier().holds(membership.owner, _DOMAIN + signed.list, signed.signature):
         raise InputError(f"the list of coordinators is not signed by its owner: {where}: copy the file again")

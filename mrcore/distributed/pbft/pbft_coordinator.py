@@ -283,7 +283,8 @@ class PbftCoordinator(ReplicatedCoordinator[PbftDisk]):
             )
         if message.group != expected.group:
             raise ProtocolError(
-                "the peer has another list of coordinators: use the files of one 'coordinator keys' run"
+                "the peer has another list of coordinators: use key files from the same run of 'mrcore coordinator "
+                "keys'"
             )
         return message.name
 
@@ -363,7 +364,10 @@ def start_coordinator(
     index = members.coordinators.index(key.public)
     if (peers and tuple(map(str, peers)) != members.addresses) or number not in (None, index + 1):
         listed_peers = ",".join(members.addresses)
-        raise UsageError(f"{tokens.where} is for --id {index + 1} of --peers {listed_peers}: remove these options")
+        raise UsageError(
+            f"--id or --peers conflicts with {tokens.where}, which is for --id {index + 1} of --peers "
+            f"{listed_peers}: remove these options"
+        )
     own_address = members.addresses[index]
     options = options._replace(addresses=options.addresses or parse_addresses(own_address, 0))
     return PbftCoordinator(options, members, key, state, config)

@@ -50,7 +50,8 @@ class QuorumFiles:
         connections: the connections to the coordinators.
         size: the number of coordinators.
         quorum: how many must have a step's files. With 2f + 1, at least f + 1 honest coordinators do.
-        beside: receives piece requests and pieces. It is called with None when outstanding requests must be repeated.
+        on_file_message: receives requests for file chunks, and the chunks. It is called with None when outstanding
+            requests must be repeated.
 
     Attributes:
         due: the monotonic time at which to call :meth:`work`.
@@ -62,12 +63,12 @@ class QuorumFiles:
         connections: ReplicaConnections,
         size: int,
         quorum: int,
-        beside: Callable[[AskPiece | BlobPiece | None], None],
+        on_file_message: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
         self._connections = connections
         self._size = size
         self._quorum = quorum
-        self._beside = beside
+        self._beside = on_file_message
         self._offers: dict[str, _Offer] = {}
         self.late: Callable[[str, str], None] = lambda step, reason: None
         self._offer_again = NEVER

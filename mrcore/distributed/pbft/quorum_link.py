@@ -96,7 +96,7 @@ class QuorumLink:
         loop: the event loop.
         party: the client's credentials and the group's membership.
         connected, failed: callbacks as for :class:`mrcore.net.redialler.Redialler`.
-        beside: receives file transfer messages; see :class:`mrcore.distributed.pbft.quorum_files.QuorumFiles`.
+        on_file_message: the callback of :class:`mrcore.distributed.pbft.quorum_files.QuorumFiles`.
 
     Attributes:
         files, proofs, status_query: the exchanges that bypass consensus.
@@ -108,7 +108,7 @@ class QuorumLink:
         party: Party,
         connected: Callable[[Known], None],
         failed: Callable[[MrcoreError], None],
-        beside: Callable[[AskPiece | BlobPiece | None], None],
+        on_file_message: Callable[[AskPiece | BlobPiece | None], None],
     ) -> None:
         self._loop = loop
         self._party = party
@@ -135,7 +135,7 @@ class QuorumLink:
         self._next_listen = NEVER
         self._is_closing = False
         self._refusals: dict[ReplicaConnection, AuthenticationError] = {}  # coordinators that rejected the token
-        self.files = QuorumFiles(self, self._config.size, self._config.quorum, beside)
+        self.files = QuorumFiles(self, self._config.size, self._config.quorum, on_file_message)
         self.proofs = QuorumProofs(self, self._config.quorum, self._verify)
         self.status_query = StatusQuery(self, members.addresses)
         identity = party.role, party.identity
@@ -407,7 +407,9 @@ def party_at(addresses: Sequence[Address], tokens: TokenSource, role: Role, iden
     unknown = [str(address) for address in addresses if str(address) not in members.addresses]
     if unknown:
         listed = ", ".join(members.addresses)
-        raise UsageError(f"{unknown[0]} is not a coordinator listed in {tokens.where}: name {listed}")
+        raise UsageError(
+            f"{unknown[0]} is not a coordinator listed in {tokens.where}: use the listed addresses, {listed}"
+        )
     seed = tokens.secret(SIGN)
     authority = SigningKey(seed) if seed else None
     if authority is None or authority.public != (members.join if role is Role.WORKER else members.submit):

@@ -224,7 +224,7 @@ def _differing(receipt: _Receipt, folder: bytes) -> Iterable[str]:
     covered_tasks = set(receipt.parts.values())
     for number, output in enumerate(receipt.outputs):
         if output.bytes and number not in covered_tasks:
-            yield f"the output of task {number} is in no part"
+            yield f"no part file has the output of task {number}"
 
 
 def _names(receipt: _Receipt) -> list[str]:

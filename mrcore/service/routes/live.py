@@ -42,7 +42,12 @@ async def listen(call: Call, query: Listening) -> Response:
     requested jobs. A slow listener gets only the newest state of each job.
     """
     if call.service.listeners >= LISTENERS_MAX:
-        raise Refusal(429, "rate", f"already {LISTENERS_MAX} listeners: try again later", {"Retry-After": "10"})
+        raise Refusal(
+            429,
+            "rate",
+            f"the limit of {LISTENERS_MAX} event listeners is reached: try again later",
+            {"Retry-After": "10"},
+        )
     jobs = [job_id for job_id in query.jobs.split(",") if job_id]
     events = _counted(call, jobs, polls=query.poll or call.request.method == "HEAD")
     return StreamingResponse(events, media_type=EVENTS, headers={"X-Accel-Buffering": "no"})

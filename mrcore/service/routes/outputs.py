@@ -90,7 +90,7 @@ def _output(call: Call) -> tuple[StoredJob, Output]:
         raise Refusal(409, "in_store", f"the output is in a topic or a database: {path}: read it there")
     if path is not None and is_url(path):
         remedy = "read it there with your own credentials, or submit a job that reads it"
-        raise Refusal(409, "in_store", f"the output is in a store: {path}: {remedy}")
+        raise Refusal(409, "in_store", f"the output is in a remote store: {path}: {remedy}")
     is_folder = path is not None and os.path.isdir(call.service.lines.allowed.resolve(path))
     with open(_open(call, record, path, MANIFEST if is_folder else ""), "rb") as file:
         if not is_folder:
@@ -123,7 +123,7 @@ def _open(call: Call, record: StoredJob, path: str | None, name: str) -> int:
             return record.open(RESULT.encode())
         return call.service.lines.allowed.open(os.path.join(path, name) if name else path)
     except OSError as error:
-        where = "what it printed" if path is None else os.path.join(path, name)
+        where = "the job's standard output" if path is None else os.path.join(path, name)
         raise Refusal(410, "output_gone", f"the output is gone: {where}: {reason(error)}: run the job again") from error
 
 
@@ -131,7 +131,7 @@ async def read_logs(call: Call, query: LogChoice) -> Response:
     """Sends what a job has printed."""
     record = record_of(call)
     if sum([query.worker is not None, query.attempt is not None, query.task is not None or query.failed]) > 1:
-        raise bad_request("cannot send several logs at once: name a worker, or an attempt, or tasks")
+        raise bad_request("cannot send several logs at once: select by only one of worker, attempt and task")
     if query.attempt is not None:
         fd = file_of(await _log_of_attempt(call, record, query.attempt))
     elif query.worker is not None or not record.id:
