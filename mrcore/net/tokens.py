@@ -108,8 +108,8 @@ def parse_tokens(text: bytes, where: str) -> Tokens:
             continue
         match = _TOKEN.fullmatch(word)
         if match is None or (len(match[2]) != _RANDOM_CHARACTERS and match[1] != GROUP.encode()):
-            problem = "no token" if match is None else "an incomplete token"
-            raise InputError(f"{problem}: line {number} of {where}: copy what 'mrcore token show' prints")
+            problem = "is not a token" if match is None else "has an incomplete token"
+            raise InputError(f"line {number} of {where} {problem}: copy the output of 'mrcore token show'")
         by_kind[match[1].decode()].append(word)
     for kind, tokens in by_kind.items():
         if len(tokens) > OF_A_KIND_MAX:

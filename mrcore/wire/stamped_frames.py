@@ -80,7 +80,9 @@ class StampedFrames:
         """
         for payload in self._decoder.feed(data):
             if len(payload) < _STAMP.size:
-                raise ProtocolError(f"a frame of {len(payload)} bytes has no stamp")
+                raise ProtocolError(
+                    f"a frame of {len(payload)} bytes is too short to hold its {_STAMP.size}-byte timestamp"
+                )
             (self.stamp,) = _STAMP.unpack_from(payload)
             self._hear(self.stamp, self._clock.receive(self.stamp))
             yield memoryview(payload)[_STAMP.size :]
