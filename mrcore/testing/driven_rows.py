@@ -38,7 +38,9 @@ def row_of(value: Any, columns: Sequence[Column]) -> dict[str, Any]:
     """
     names = [column.name for column in columns]
     if not isinstance(value, dict) or not all(name in names for name in value):
-        raise UsageError(f"push({value!r}): write a dict with columns of stream_source(): {', '.join(names)}")
+        raise UsageError(
+            f"push({value!r}): a row must be a dict whose keys are columns of stream_source(): {', '.join(names)}"
+        )
     return {column.name: _value_of(value.get(column.name), column) for column in columns}
 
 

@@ -64,7 +64,17 @@ class NotLinearizableError(AssertionError):
             if candidate is not operation and candidate.called <= (operation.returned or 0)
         ]
         recent = sorted(earlier, key=lambda candidate: candidate.called)[-SHOWN_MAX:]
-        super().__init__("\n  ".join([f"no order explains {_line(operation)}; called before:", *map(_line, recent)]))
+        super().__init__(
+            "\n  ".join(
+                [
+                    (
+                        f"the history is not linearizable: no order explains {_line(operation)}; the latest operations "
+                        "called before it returned:"
+                    ),
+                    *map(_line, recent),
+                ]
+            )
+        )
         self.operation = operation
 
 

@@ -124,7 +124,7 @@ class SinkContract:
             cursor = sink.open(stream_id) or SinkCursor(0, "", 0)
             is_complete = cursor.epoch > 0 and cursor.rows is None
             start = len(rows) if is_complete else cursor.rows or 0
-            assert _by_id(read_rows()) == rows[:start], f"the rows do not match {cursor}"
+            assert _by_id(read_rows()) == rows[:start], f"the rows in the sink do not match its cursor {cursor}"
             if not is_complete:
                 sink.commit(1, cursor.epoch, EpochRows(staged._files, "csv", COLUMNS, staged.checksum, start))
         finally:
@@ -142,7 +142,9 @@ class SinkContract:
                 successor.commit(epoch, epoch - 1, staged)
                 with contextlib.suppress(Unavailable):
                     former.commit(epoch, epoch - 1, staged)
-                    raise AssertionError("commit() has accepted an outdated `previous`: raise mr.Unavailable")
+                    raise AssertionError(
+                        "commit() has accepted an outdated `previous` epoch, but must raise mr.Unavailable"
+                    )
             assert _by_id(read_rows()) == _rows(1, epoch)
 
     def test_an_expiring_cursor_can_be_stored_alone(self, new_sink: NewSink, read_rows: ReadRows) -> None:

@@ -275,7 +275,10 @@ class StreamDriver:
             return list(paths)
         requested_paths = getattr(first_source(source.plan), "paths", None) if isinstance(source, Dataset) else None
         if requested_paths not in paths.values():
-            raise UsageError(f"source={source!r}: pass one of the datasets of stream_source() that the program reads")
+            raise UsageError(
+                f"source={source!r} is not an input of the stream under test: pass one of the stream_source() "
+                "datasets that it reads"
+            )
         return [number for number, source_paths in paths.items() if source_paths == requested_paths]
 
     def _clock(self, source: int, partition: int) -> tuple[int, PartitionClock]:

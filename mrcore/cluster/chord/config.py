@@ -23,7 +23,7 @@ class ChordConfig(msgspec.Struct, frozen=True):
 
     def __post_init__(self) -> None:
         if invalid_names := [name for name in self.__struct_fields__ if getattr(self, name) < 1]:
-            raise UsageError(f"ring: the setting {invalid_names[0]} is below 1")
+            raise UsageError(f"ring: the setting {invalid_names[0]} must be at least 1")
 
     @property
     def entries(self) -> int:

@@ -101,7 +101,9 @@ class ValueNode(ChordNode):
     def __init__(self, me: Member, config: ChordConfig, rng: random.Random, join: Join, copies: int = 2) -> None:
         super().__init__(me, config, rng)
         if not 1 <= copies <= config.hosts:
-            raise UsageError(f"ring: {copies} copies, but a successor list has only {config.hosts} hosts")
+            raise UsageError(
+                f"ring: cannot keep {copies} copies: use 1 to {config.hosts}, the number of hosts in a successor list"
+            )
         self._join = join
         self._copies = copies
         self.values: dict[int, bytes] = {}

@@ -38,7 +38,10 @@ class GCounter(Lattice):
         counts = self._counts
         count = counts.get(replica, 0) + amount
         if amount < 0 or count > NUMBER_MAX or replica.incarnation < self._pruned[0]:
-            raise ValueError(f"{replica} cannot add {amount}: it was pruned, or the counter would shrink or overflow")
+            raise ValueError(
+                f"{replica} cannot add {amount} to a grow-only counter: the amount is negative, the count would "
+                "overflow, or the replica was pruned"
+            )
         delta = type(self)()
         delta._pruned = self._pruned
         if count:

@@ -34,7 +34,7 @@ class PbftConfig(msgspec.Struct, frozen=True):
 
     def __post_init__(self) -> None:
         if invalid_names := [name for name in self.__struct_fields__ if getattr(self, name) < 1]:
-            raise UsageError(f"pbft: the setting {invalid_names[0]} is below 1")
+            raise UsageError(f"pbft: the setting {invalid_names[0]} must be at least 1")
         if self.interval > INTERVAL_MAX or self.batch_max > BATCH_MAX:
             raise UsageError(f"pbft: interval must be at most {INTERVAL_MAX}, and batch_max at most {BATCH_MAX}")
         if self.size % 3 != 1 or not 4 <= self.size <= SIZE_MAX:

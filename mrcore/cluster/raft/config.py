@@ -25,6 +25,8 @@ class RaftConfig(msgspec.Struct, frozen=True):
 
     def __post_init__(self) -> None:
         if invalid_names := [name for name in self.__struct_fields__ if getattr(self, name) < 1]:
-            raise UsageError(f"raft: the setting {invalid_names[0]} is below 1")
+            raise UsageError(f"raft: the setting {invalid_names[0]} must be at least 1")
         if self.election_ns < 2 * self.heartbeat_ns:
-            raise UsageError("raft: election_ns is less than two heartbeats: one lost message would depose a leader")
+            raise UsageError(
+                "raft: election_ns must be at least twice heartbeat_ns, or one lost message would depose a leader"
+            )

@@ -111,10 +111,16 @@ class Leading:
             raise UsageError("a membership change is in progress, or the leader is new: try again soon")
         changed = set(group.voters) ^ set(old.voters)
         if len(changed) > 1 or not group.voters or set(group.voters) & set(group.learners):
-            raise UsageError("more than one voter is added or removed: change one at a time")
+            raise UsageError(
+                "invalid membership change: add or remove voters one at a time, keep at least one voter, and do not "
+                "list a node as both voter and learner"
+            )
         for name in sorted(changed - set(old.voters)):
             if name not in self._peers or self._peers[name].match + node.config.lag_max < node.log.last:
-                raise UsageError(f"{name} is behind: keep it a learner until it has caught up")
+                raise UsageError(
+                    f"{name} cannot become a voter, because its log is behind the leader's: keep it a learner until "
+                    "it has caught up"
+                )
         self._put([Entry(node.term, Kind.GROUP, encode_group(group))])
         return node.log.last
 

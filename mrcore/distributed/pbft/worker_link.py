@@ -112,7 +112,7 @@ class OrderedWorkerLink(CoordinatorLink):
             self._owner.take(message)
         elif isinstance(message, wire.CancelAttempt):
             del self._held[message.attempt]
-            self._fail(message.attempt, FailureClass.CANCELLED, "it was told to stop")
+            self._fail(message.attempt, FailureClass.CANCELLED, "the attempt was cancelled")
         else:
             self._held[attempt].append(message)
 

@@ -56,17 +56,17 @@ def open_disk(state: bytes, group: Group) -> RaftDisk:
 def _how_to_go_on(group: Group) -> str:
     if len(group.names) == 1:
         return "start with an empty --state: no other coordinator has the log"
-    return "start it with --join: it then joins as a new voter, and gets the log from the others"
+    return "start this coordinator with --join: it then joins as a new voter, and gets the log from the others"
 
 
 def _check_beginning(state: bytes, group: Group) -> None:
     """Raises UsageError if it is not safe to bootstrap a new log in a state directory."""
     if belongs_to_group(state) and not (group.joins and len(group.names) > 1):
-        raise UsageError(f"the log is missing: {shown(os.path.join(state, RAFT))}: {_how_to_go_on(group)}")
+        raise UsageError(f"the Raft log is missing: {shown(os.path.join(state, RAFT))}: {_how_to_go_on(group)}")
     if os.path.isdir(os.path.join(state, _JOURNAL)) and (group.joins or len(group.names) > 1):
         raise UsageError(
-            f"{shown(state)} has the log of a single coordinator: start it with --peers that names only itself, and "
-            "add the others with --join; or name another directory with --state"
+            f"{shown(state)} has the log of a single coordinator: start this coordinator with only its own address "
+            "in --peers, and add the others with --join; or name another directory with --state"
         )
 
 

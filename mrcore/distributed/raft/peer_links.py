@@ -72,7 +72,10 @@ class Group:
 
     def __init__(self, addresses: Sequence[Address], number: int, *, joins: bool = False) -> None:
         if not 1 <= number <= len(addresses):
-            raise UsageError(f"no coordinator has the number {number}: --peers names {len(addresses)}")
+            raise UsageError(
+                f"no coordinator has the number {number}: use a number from 1 to {len(addresses)}, the number of "
+                "addresses in --peers"
+            )
         if len({*addresses}) < len(addresses):
             raise UsageError("--peers names a coordinator twice: give each its own address")
         self.names = tuple([str(index + 1) for index in range(len(addresses))])
@@ -223,18 +226,21 @@ class PeerLinks:
             theirs = message.release
             ours = expected.release
             raise ProtocolError(
-                f"the peer runs mrcore {theirs}, but this coordinator runs {ours}: install the same version on all"
+                f"the peer runs mrcore {theirs}, but this coordinator runs {ours}: install the same version on all "
+                "coordinators"
             )
         common = min(len(message.coordinators), len(expected.coordinators))  # new coordinators are appended to the list
         if message.coordinators[:common] != expected.coordinators[:common]:
             theirs = ",".join(message.coordinators)
             ours = ",".join(expected.coordinators)
             raise ProtocolError(
-                f"the peer was started with --peers {theirs}, but this coordinator with {ours}: give all the same list"
+                f"the peer was started with --peers {theirs}, but this coordinator with {ours}: give all "
+                "coordinators the same list"
             )
         if message.to != expected.to:
             raise ProtocolError(
-                f"the peer expects this coordinator, number {expected.to}, to be {message.to}: check --id of both"
+                f"this coordinator has number {expected.to}, but the peer expects number {message.to}: check --id of "
+                "both"
             )
         if number_of(message.name) != number or (
             self.is_here(message.name) and self._processes[message.name] != message.process
@@ -246,5 +252,7 @@ class PeerLinks:
             raise ProtocolError(reason)
         self._processes[message.name] = message.process
         if message.tokens != expected.tokens:
-            self.complain(number, "its tokens differ from this coordinator's: copy the file to all coordinators")
+            self.complain(
+                number, "its tokens differ from this coordinator's: copy the same token file to all coordinators"
+            )
         return message.name

@@ -109,7 +109,7 @@ class RaftLog:
             except queue.Empty:
                 index = index if self._leader.loop.is_alive else 0
         if not index:
-            raise DeposedError("another coordinator leads")
+            raise DeposedError("this coordinator is no longer the leader")
         self._index = index
         self._is_secret_new = False
         self.size += sum(map(len, entries))

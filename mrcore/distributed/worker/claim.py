@@ -44,7 +44,7 @@ def claim(folder: bytes, note: Callable[[str], None]) -> Claim:
     """
     lock = lock_folder(folder)
     if lock is None:
-        remedy = "give each worker its own with --dir"
+        remedy = "give each worker its own directory with --dir"
         raise UsageError(f"another worker is using the directory {shown(folder)}: {remedy}")
     name = os.read(lock, 128).decode()
     if not name:

@@ -286,7 +286,7 @@ class CoordinatorLink(ReconnectingConnection):
     def work(self, now_ns: int) -> None:
         """Expires the lease, sends a heartbeat, reconnects, and checks the clock skew."""
         if self._lease.ends_ns and now_ns >= self._lease.ends_ns:
-            self._lose_lease("the coordinator did not answer within the lease")
+            self._lose_lease("the coordinator did not answer before this worker's lease expired")
             self._disconnect("the coordinator does not answer")
         if self._is_registered and time.monotonic() >= self._next_beat:
             self._beat()

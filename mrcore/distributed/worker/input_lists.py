@@ -49,12 +49,12 @@ class InputLists:
     """
 
     def __init__(
-        self, folder: bytes, addresses: tuple[str, ...], server: SegmentServer, say: Callable[[InputsFound], None]
+        self, folder: bytes, addresses: tuple[str, ...], server: SegmentServer, send: Callable[[InputsFound], None]
     ) -> None:
         self._folder = folder
         self._addresses = addresses
         self._server = server
-        self._say = say
+        self._say = send
         self._room = threading.Semaphore(QUESTIONS_MAX)
         self._waiting = threading.Semaphore(WAITING_MAX)
         os.makedirs(folder, 0o700, exist_ok=True)
@@ -99,7 +99,10 @@ class InputLists:
         files = []
         for file in find_inputs([path], raw=True):
             if file.state is None:
-                raise InputError(f"cannot read: {shown(file.path)}: a pipe on another machine: save it as a file first")
+                raise InputError(
+                    f"cannot read: {shown(file.path)}: a pipe on another machine cannot be an input: save its data "
+                    "as a file first"
+                )
             files.append(ListedFile(file.path, file.state, "" if is_raw else packing_for_others(file)))
         files = _as_logs(files)
         name = f"input-{hashlib.sha256(msgspec.msgpack.encode(files)).hexdigest()[:32]}"

@@ -41,12 +41,12 @@ class JobAttempts:
         settings: WorkerSettings,
         disk: DiskBudget | None,
         listener: socket.socket,
-        say: Callable[[wire.FromWorker], None],
+        send: Callable[[wire.FromWorker], None],
     ) -> None:
         self._pool = pool
         self._disk = disk
         self._listener = listener
-        self._say = say
+        self._say = send
         self._folder = settings.folder
         self._record = settings.record
         self._proxy = CoordinatorProxy(settings.token, self)
@@ -72,7 +72,7 @@ class JobAttempts:
             return
         self._stopping.add(attempt)
         if not self._proxy.cancel(message):
-            self._fail(attempt, FailureClass.CANCELLED, "it was told to stop")
+            self._fail(attempt, FailureClass.CANCELLED, "the attempt was cancelled")
             return
         for slot in self._supply.workers.values():
             if attempt in slot.attempts:
@@ -141,7 +141,7 @@ class JobAttempts:
         for attempt in attempts:
             self._send_printed(worker, attempt, None)
             if attempt in self._stopping:
-                self._fail(attempt, FailureClass.CANCELLED, "it was told to stop")
+                self._fail(attempt, FailureClass.CANCELLED, "the attempt was cancelled")
             else:
                 self._fail(attempt, FailureClass.LOST_WORKER, how, record)
 

@@ -68,11 +68,11 @@ class JobHere:
         folder: bytes,
         place: Place,
         make_attempts: Callable[[Callable[[wire.FromWorker], None]], JobAttempts],
-        say: Callable[[wire.FromWorker], None],
+        send: Callable[[wire.FromWorker], None],
     ) -> None:
         self.folder = folder
         self._place = place
-        self._say = say
+        self._say = send
         self._make_attempts = make_attempts
         self._attempts: JobAttempts | None = None  # exists while attempts run, and for IDLE_S afterwards
         self._idle_since = time.monotonic()
@@ -153,7 +153,7 @@ class JobHere:
         """Stops an attempt, or deletes its output if it has already ended."""
         attempt = message.attempt
         if self._waiting.pop(attempt, None) is not None:
-            self._fail(attempt, FailureClass.CANCELLED, MrcoreError("it was told to stop"))
+            self._fail(attempt, FailureClass.CANCELLED, MrcoreError("the attempt was cancelled"))
         elif self._attempts is not None and any(running.attempt == attempt for running in self._attempts.running()):
             self._attempts.cancel(message)
         else:
@@ -310,7 +310,10 @@ class JobHere:
     def _note_hedges(self, step: str, fetcher: Fetcher) -> None:
         if (sent := fetcher.hedges.sent) > 0:
             won = fetcher.hedges.won
-            self._place.note(f"{step}: outputs were slow, so {sent} hedged requests went to replicas; {won} won")
+            self._place.note(
+                f"{step}: fetching outputs was slow, so {sent} hedged requests went to replicas; {won} of them were "
+                "answered first"
+            )
 
     def _hear(self, step: str, event: Fetched | ReportLost | MrcoreError) -> None:
         """Handles a fetcher's report of a lost output, a fetched output, or a fatal local error."""

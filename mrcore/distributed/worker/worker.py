@@ -154,7 +154,7 @@ class Worker:
             options.disk_bytes,
             replace=True,
             is_machines=True,
-            remedy=f"give the worker on {socket.gethostname()} more with --disk",
+            remedy=f"give the worker on {socket.gethostname()} more space with --disk",
         )
         blobs = BlobStore(os.path.join(options.folder, b"blobs"), BLOB_BYTES_MAX, self._disk, is_cache=True)
         self.blobs = blobs
@@ -356,7 +356,10 @@ class Worker:
             message = msgspec.structs.replace(message, user_traceback=as_on_driver(message.user_traceback))
         if isinstance(message, wire.AttemptFailed) and message.text.startswith(NO_SPACE):
             location = f"{socket.gethostname()}: {shown(self._options.folder)}"
-            remedy = "free some, or start its worker with another --dir (Dask: --local-directory, Ray: MRCORE_RAY_TMP)"
+            remedy = (
+                "free some space, or start that worker with another --dir (Dask: --local-directory, Ray: "
+                "MRCORE_RAY_TMP)"
+            )
             message = msgspec.structs.replace(message, text=f"{NO_SPACE} on {location}: {remedy}")
         self._link.say(message)
 

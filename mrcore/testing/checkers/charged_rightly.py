@@ -52,16 +52,21 @@ class ChargedRightly(Promise):
         if isinstance(event, events.AttemptFailed):
             charged = [(charge.job, charge.stage, charge.task, charge.attempt) for charge in charges]
             if event.failure in _FREE or charged != [event.attempt]:
-                self.broken(f"the failure {event} does not justify the charges {charges}")
+                self.broken(f"the failure {event} does not justify counting these attempts as failed: {charges}")
         elif isinstance(event, events.WorkerEnded):
             if event.cause is not events.EndCause.PROCESS_ENDED:
-                self.broken(f"the worker's process did not die, but {event} caused the charges {charges}")
+                self.broken(
+                    f"the worker's process did not die, but {event} caused these attempts to be counted as failed: "
+                    f"{charges}"
+                )
         elif isinstance(event, events.TimePassed):
             jobs = self.model.jobs
             if unjustified := [charge for charge in charges if not jobs[charge.job].options.timeout_ns]:
-                self.broken(f"attempts were charged for a timeout, but their job has no time limit: {unjustified}")
+                self.broken(
+                    f"attempts were counted as failed after a timeout, but their job has no time limit: {unjustified}"
+                )
         else:
-            self.broken(f"{event} is not a failure, but caused the charges {charges}")
+            self.broken(f"{event} is not a failure, but caused these attempts to be counted as failed: {charges}")
 
     def on_record_durable(self, record: Record) -> None:
         """Counts charges, and checks the reason for which a job failed."""
@@ -70,7 +75,7 @@ class ChargedRightly(Promise):
         elif isinstance(record, AttemptCharged):
             task = (record.job, record.stage, record.task)
             if (*task, record.attempt) in self._attempts:
-                self.broken(f"the same failed attempt was charged to its task twice: {record}")
+                self.broken(f"the same failed attempt was counted against its task's retry limit twice: {record}")
             self._attempts.add((*task, record.attempt))
             self._charges[task] += 1
             self._records[(*task, record.record)] += bool(record.record)

@@ -68,7 +68,7 @@ class LimitsKept(Promise):
             return
         task = (record.job, record.stage, record.task)
         if self._due.pop((*task, record.attempt), self) is self:  # type: ignore[call-overload]
-            self.broken(f"an attempt was charged to its task without a countable failure: {record}")
+            self.broken(f"an attempt was counted against its task's retry limit without a countable failure: {record}")
         job = self.model.jobs[record.job]
         if record.record and job.charged[task, record.record] > 1:
             if job.skips < job.options.skip_bad_max:
@@ -90,7 +90,7 @@ class LimitsKept(Promise):
         ended = {record.job: record for record in records if isinstance(record, JobEnded)}
         for attempt in self._due:
             if attempt.job not in ended:
-                self.broken(f"attempt {attempt} failed, but the failure was not charged to its task: {event}")
+                self.broken(f"attempt {attempt} failed, but was not counted against its task's retry limit: {event}")
         for job, effect in self._wanted:
             if (effect not in records) if isinstance(effect, RecordSkipped) else (job not in ended):
                 self.broken(f"{job} should have skipped a record or failed, but did not: {effect}")
