@@ -109,7 +109,9 @@ class Lattice(ABC):
             if state.encode() != data:  # rejects duplicates, a wrong order, zeros and any other alternative encoding
                 raise ValueError("the encoding is not canonical")
         except (ValueError, RecursionError) as error:
-            raise ProtocolError(f"{len(data)} bytes: invalid {type(self).__name__}: {plain_text(str(error))}") from None
+            raise ProtocolError(
+                f"invalid {type(self).__name__} encoding of {len(data)} bytes: {plain_text(str(error))}"
+            ) from None
         return state
 
     @abstractmethod

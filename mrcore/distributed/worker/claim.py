@@ -71,8 +71,8 @@ def default_folder(note: Callable[[str], None]) -> bytes:
         return os.fsencode(legacy_path)
     if owner and not os.path.lexists(host_path):
         note(
-            f"not using {shown(legacy_path)}, which a worker on {owner} made: if that is this machine, name it with "
-            "--dir"
+            f"not using the directory {shown(legacy_path)}, which a worker on {owner} created: if {owner} is this "
+            "machine, pass the directory with --dir"
         )
     return os.fsencode(host_path)
 
