@@ -45,7 +45,7 @@ class InputLists:
         folder: the directory for saved lists, which is created if necessary.
         addresses: the addresses of the data port.
         server: the server on that port.
-        say: sends a reply towards the driver. It must be thread-safe.
+        send: sends a reply towards the driver. It must be thread-safe.
     """
 
     def __init__(

@@ -32,7 +32,7 @@ class JobAttempts:
         settings: the configuration of the processes.
         disk: the budget for intermediate files.
         listener: the socket that the processes connect to. This object takes ownership of it.
-        say: sends a message to the coordinator, filling in the connection's current generation.
+        send: sends a message to the coordinator, filling in the connection's current generation.
     """
 
     def __init__(

@@ -60,7 +60,7 @@ class JobHere:
         folder: the existing directory for the job's files.
         place: the resources that all jobs on this worker share.
         make_attempts: creates the runner of attempts, given the callback for their reports.
-        say: sends a message to the coordinator.
+        send: sends a message to the coordinator.
     """
 
     def __init__(
