@@ -115,7 +115,7 @@ def test_a_traceback_of_ours_shows_only_when_asked_for(shell):
 @pytest.mark.parametrize(
     ("error", "said"),
     [
-        ("IndexError('lost')", "defect: IndexError: lost: run again with -v and report it"),
+        ("IndexError('lost')", "internal defect: IndexError: lost: run again with -v, and report this bug with the traceback"),
         ("OSError(24, '')", "too many open files: raise the limit (ulimit -n), or lower -j"),
     ],
 )

@@ -129,7 +129,7 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
     [
         (("--by", "k"), 2, "aggregate requires --agg: write --agg count"),
         (("--by", "k", "--agg", "x=sum:v,x=count"), 2, "duplicate result name 'x'"),
-        (("--by", "k", "--agg", "cuont"), 2, "no aggregate 'cuont': did you mean 'count'"),
+        (("--by", "k", "--agg", "cuont"), 2, "unknown aggregate 'cuont': did you mean 'count'"),
         (("--by", "kk", "--agg", "count"), 2, "no column 'kk': did you mean 'k'? The columns are k, v"),
         (("--by", "k", "--agg", "sum:s"), 2, "no column 's'"),
         (("--by", "k", "--agg", "sum:v", "--type", "v=string"), 2, "needs a numeric column, but"),

@@ -172,7 +172,7 @@ def test_a_file_system_without_rename_is_refused_without_leftovers(shell, tmp_pa
 def test_doctor_names_what_fuse_lacks_and_leaves_nothing(shell, direct):
     done = shell.run("doctor", f"{direct}/not/yet")
     assert done.status == 0
-    assert b"deleted files stay" in done.out and b"no shared mmap" in done.out and b"no hard links" not in done.out
+    assert b"deleted files stay" in done.out and b"shared mmap is not" in done.out and b"hard links"  not in done.out
     assert os.listdir(direct) == []
 
 
@@ -239,8 +239,8 @@ def test_the_fallbacks_lock_copy_and_connect(limited, tmp_path):
 
 def test_doctor_names_the_fallbacks(limited, tmp_path):
     _, warnings = check_folder(os.fsencode(tmp_path))
-    lacking = [warning.partition(":")[0] for warning in warnings if warning.startswith("no ")]
-    assert lacking == ["no mmap", "no hard links", "no fsync of directories", "no Unix sockets"]
+    lacking = [warning.partition(" not supported")[0] for warning in warnings if " not supported" in warning]
+    assert lacking == ["mmap is", "hard links are", "fsync of directories is", "Unix socket files are"]
     assert os.listdir(tmp_path) == []
 
 

@@ -106,7 +106,7 @@ def test_a_function_that_breaks_its_workers_connection_fails_as_often_as_may_be(
     done = shell.run("run", "job.py", "in", "-j", "1", "--max-attempts", "2")
     assert (done.status, done.out) == (1, b"")
     assert done.err.count(b"mrcore: ") == 1
-    assert b"report it" not in done.err
+    assert b"report this bug" not in done.err and b"report it" not in done.err
     events = next((shell.folder / "state/mrcore/jobs").glob("2*/events.jsonl")).read_text().splitlines()
     assert sum(json.loads(line).get("event") == "start" for line in events) == 2
 

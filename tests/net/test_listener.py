@@ -129,7 +129,7 @@ def test_a_pin_is_one_certificate(ground):
     ground.dial(pin=UNBOUND)
     ground.loop.until(lambda: ground.errors)
     assert "does not match --pin" in str(ground.errors[0])
-    with pytest.raises(UsageError, match="not a pin: 'sha256:77': write"):
+    with pytest.raises(UsageError, match="invalid certificate pin 'sha256:77': write"):
         parse_pin("sha256:77")
 
 

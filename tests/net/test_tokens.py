@@ -35,7 +35,7 @@ def test_the_first_place_that_is_set_counts(home, monkeypatch):
     def found(file=None):
         return TokenSource(file).for_dialler(Role.WORKER)
 
-    with pytest.raises(InputError, match=r"no token: .*/\.config/mrcore/token: there is no such file: .*token new"):
+    with pytest.raises(InputError, match=r"no token file at .*/\.config/mrcore/token: .*token new"):
         found()
     write(home / ".config/mrcore/token", tokens[0])
     assert found() == tokens[0]
@@ -64,11 +64,11 @@ def test_a_secret_may_come_through_a_pipe():
 @each(
     ("text", "why"),
     [
-        (b"", "no token: here"),
-        (b"# only a comment", "no token: here"),
-        (b"\nsecret word", "no token: line 2 of here"),
-        (OLD + b" " + NEW, "no token: line 1 of here"),
-        (OLD[:-1], "an incomplete token: line 1 of here"),
+        (b"", "no token in here"),
+        (b"# only a comment", "no token in here"),
+        (b"\nsecret word", "line 2 of here is not a token"),
+        (OLD + b" " + NEW, "line 1 of here is not a token"),
+        (OLD[:-1], "line 1 of here has an incomplete token"),
         (b"\n".join([OLD, NEW, new_token(JOIN)]), "too many join tokens: here"),
     ],
 )
@@ -86,7 +86,7 @@ def test_each_role_needs_a_token_of_its_kind(home):
         worker.for_dialler(Role.DRIVER)
     with pytest.raises(UsageError, match=r"a worker needs a join token, not a submit token: .*token show --join"):
         driver.for_dialler(Role.WORKER)
-    with pytest.raises(UsageError, match=r"no submit token: .*mrcore token new"):
+    with pytest.raises(UsageError, match=r"no submit token in .*mrcore token new"):
         worker.for_listener()
 
 
@@ -120,7 +120,7 @@ def test_a_file_that_is_spoilt_while_it_is_used_changes_nothing(home):
 
 
 def test_a_worker_s_file_is_not_replaced(home):
-    with pytest.raises(UsageError, match=r"no submit token: .*where the coordinator runs"):
+    with pytest.raises(UsageError, match=r"no submit token in .*coordinator's machine"):
         make_file(write(home / "token", OLD), replace=True)
 
 

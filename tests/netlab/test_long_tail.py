@@ -49,7 +49,7 @@ def test_a_job_with_copies_of_its_outputs_has_the_same_result(cluster, record_pr
     assert job.process.poll() is None, "the job has ended already"
     relays = [lengthen(slow, other, delay_ms=150) for other in others]
     assert cluster.check(job._replace(words=SHUFFLE_TWICE)) == (0, 0, 0)
-    said = [line for machine in cluster.workers for line in cluster.log(machine).splitlines() if "were slow" in line]
+    said = [line for machine in cluster.workers for line in cluster.log(machine).splitlines() if "was slow" in line]
     record_property("soak", f"workers said: {said}")
     for relay in relays:
         relay.kill()

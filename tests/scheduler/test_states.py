@@ -29,7 +29,7 @@ def test_a_machine_steps_and_counts():
 
 def test_what_a_table_does_not_know_is_a_defect_and_says_so():
     machine = Machine(Table("door", "shut", ("gone",), DOOR))
-    with pytest.raises(AssertionError, match="a door that is shut was pulled"):
+    with pytest.raises(AssertionError, match="a door in state shut .* event pulled"):
         machine.step(0, 1)
     assert machine.fired == [0, 0, 0, 0]
 

@@ -172,7 +172,7 @@ def test_a_damaged_row_costs_at_most_its_own_job(start):
     service.start()
     wait_for(lambda: service.ask("GET", "/readyz").status == 200 and service.get("jobs")["total"] == 2)
     assert [(one["id"], one["state"]) for one in service.get("jobs")["jobs"]] == [(kept, "queued"), (held, "running")]
-    assert f"job {lost} was queued" in service.log
+    assert f"queued job {lost} cannot run" in service.log
 
 
 @pytest.mark.slow

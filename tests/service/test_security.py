@@ -230,8 +230,8 @@ def liar():
 @pytest.mark.parametrize(
     ("make", "said"),
     [
-        (lambda: zip_of(("../escaped", b"")), "not a path inside"),
-        (lambda: zip_of(("/absolute", b"")), "not a path inside"),
+        (lambda: zip_of(("../escaped", b"")), "not a valid relative path"),
+        (lambda: zip_of(("/absolute", b"")), "not a valid relative path"),
         (link, "a link"),
         (lambda: zip_of(("zeros", bytes(8 << 20))), "decompress to"),
         (liar, "damaged"),

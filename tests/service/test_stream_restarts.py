@@ -90,7 +90,7 @@ def test_the_next_service_restarts_what_was_meant_to_run(start):
 
     (service.data / "old.state").rename(service.data / "moved")
     os.kill(int((folders["old"] / "lock").read_text()), signal.SIGKILL)
-    assert "its state is gone" in seen(service, ids["old"], state="failed")["error"]
+    assert "state directory is gone" in seen(service, ids["old"], state="failed")["error"]
 
 
 def test_one_that_waits_for_its_restart_keeps_its_place_until_it_is_stopped(start):

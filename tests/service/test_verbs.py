@@ -80,10 +80,10 @@ def test_no_option_leads_outside(root):
         ("streaming", {"options": {"files": "file,../outside#a"}}, "not allowed"),
         ("streaming", {"options": {"archives": "#a,../outside#b"}}, "not allowed"),
         ("streaming", {"output": "../out"}, "not allowed"),
-        ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "all viewers could read"),
-        ("streaming", {"settings": {"takes_bundles": False}}, "takes no code"),
-        ("score", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
-        ("rewrite", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "takes no code"),
+        ("streaming", {"options": {"D": "fs.s3a.secret.key=x"}}, "looks like a secret"),
+        ("streaming", {"settings": {"takes_bundles": False}}, "submitted code"),
+        ("score", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "submitted code"),
+        ("rewrite", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "submitted code"),
     ],
 )
 def test_what_is_refused(root, verb, fields, said):

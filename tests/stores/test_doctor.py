@@ -82,7 +82,7 @@ def test_a_wrong_endpoint_and_its_remedy(shell, store):
     ("denied", "finding", "text"),
     [
         (lambda request: request.method == "PUT", "warn create-only", "jobs cannot write"),
-        (lambda request: "list-type" in request.query, "warn list", "only objects that they name"),
+        (lambda request: "list-type" in request.query, "warn list", "by their exact names"),
         (lambda request: request.method == "DELETE" or "delete" in request.query, "warn create-only", "cannot delete"),
     ],
     ids=["put", "list", "delete"],

@@ -131,7 +131,7 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
     client = mr.Client()
     result = client.submit("wordcount", pathlib.Path(f"{store.url}/in"), f"{store.url}/counts").wait()
     assert client.is_local and (result.outputs, store.get("counts/part-00000")) == ((f"{store.url}/counts",), COUNTS)
-    with pytest.raises(mr.UsageError, match=f"the output is in a store: {store.url}/counts: read it there"):
+    with pytest.raises(mr.UsageError, match=f"the output is in a remote store: {store.url}/counts: read it there"):
         list(result.read())
     assert service.ask("GET", f"jobs/{result.id}/output/part-00000").is_problem(409, "in_store")
 

@@ -65,7 +65,7 @@ def test_an_invalid_argument_is_refused(arguments, said):
 
 @pytest.mark.parametrize(
     ("url", "said"),
-    [("s3:///a", "no bucket"), ("s3://b/a/../c", "as a name"), ("file:///a", "path: /a"), ("s3://b/\n", "control")],
+    [("s3:///a", "no bucket"), ("s3://b/a/../c", "component"), ("file:///a", "path: /a"), ("s3://b/\n", "control")],
 )
 def test_an_invalid_url_is_refused(url, said):
     with pytest.raises(UsageError, match=said):

@@ -174,7 +174,7 @@ def test_a_url_for_a_local_place_gives_one_line(shell, line):
     "line", ["wordcount -o s3:/b/x", "sort -o s3:/b/x/", "convert --skipped s3:/b/x", "wordcount s3:/b/x"]
 )
 def test_a_url_that_has_lost_a_slash_makes_no_folder(shell, line):
-    assert shell.run(*line.split()).failed(2, "a URL needs two slashes: write s3://b/x")
+    assert shell.run(*line.split()).failed(2, "two slashes after its scheme: write s3://b/x")
     assert os.listdir(shell.folder) == []
 
 

@@ -113,7 +113,7 @@ def counting(windows, columns=None, *, by=("user",), disorder=None, **how):
         (lambda driver: driver.idle("a"), "at least 0, got 'a'"),
         (lambda driver: driver.idle(silence=5), "not a duration"),
         (lambda driver: driver.push({"usr": "ann"}), r"columns of stream_source\(\): ts, user, v"),
-        (lambda driver: driver.push(["ann"]), "write a dict"),
+        (lambda driver: driver.push(["ann"]), "must be a dict"),
         (lambda driver: driver.push({"user": 5}), "user=5: the column is of type string"),
         (lambda driver: driver.push({"v": True}), "v=True: the column is of type float"),
         (lambda driver: driver.push({"ts": "soon"}), "ts='soon': the column is of type timestamp"),
@@ -275,7 +275,7 @@ def test_an_interval_join_waits_for_both_sources():
     driver.push({"ts": 12, "user": "bob", "page": "/12"}, source=clicks)
     assert driver.late() == [{"ts": 12, "user": "bob", "page": "/12"}]
     for source in (None, events(), "clicks"):
-        with pytest.raises(mr.UsageError, match=r"pass one of the datasets of stream_source\(\)"):
+        with pytest.raises(mr.UsageError, match="not an input of the stream"):
             driver.push({"ts": 70}, source=source)
     driver.finish()
     assert driver.rows() == []

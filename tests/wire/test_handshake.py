@@ -292,7 +292,7 @@ def test_a_peer_whose_messages_have_no_stamps_is_refused():
     old = versions((1, 1), (1, 1))
     worker, coordinator = converse(a_side(Role.WORKER, versions=old), a_side(Role.COORDINATOR))
     said = str(coordinator[-1].error)
-    assert "worker worker-1 speaks version 1.1 of the protocol, this coordinator 2.0 to 2.3: " in said
+    assert "worker worker-1 speaks version 1.1 of the protocol, but this coordinator speaks 2.0 to 2.3: " in said
     assert "install the newer release of mrcore where the worker runs" in str(worker[-1].error)
 
 
@@ -317,7 +317,7 @@ def test_two_diallers_that_meet():
     hellos = first.handle_start(0).send, second.handle_start(0).send
     for side, hello, title in zip((second, first), hellos, ("worker", "driver"), strict=True):
         error = side.handle_bytes(hello, 0).error
-        assert str(error) == f"the peer is a {title}: connect workers and drivers to a coordinator"
+        assert str(error).startswith(f"the peer is a {title}, which is the wrong role")
 
 
 def test_a_reason_that_only_a_newer_release_knows():

@@ -28,7 +28,7 @@ def test_a_message_may_come_in_pieces_and_be_as_large_as_the_limit():
 
 
 def test_a_frame_without_a_stamp_is_refused():
-    with pytest.raises(ProtocolError, match="7 bytes has no stamp"):
+    with pytest.raises(ProtocolError, match="7 bytes is too short"):
         list(StampedFrames(ProcessClock()).feed(encode_frame(bytes(7))))
 
 

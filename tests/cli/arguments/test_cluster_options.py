@@ -18,7 +18,7 @@ from mrcore.plan.options import ClusterPlace, EnginePlace, check_options
         ("--detach", "--detach requires --executor cluster"),
         ("--replicas 2", "--replicas requires --executor cluster"),
         ("--hedge off", "--hedge requires --executor cluster"),
-        ("--verify-tasks 1", "--verify-tasks requires --executor cluster: one machine cannot check itself"),
+        ("--verify-tasks 1", "--verify-tasks requires --executor cluster"),
         ("--executor ray --verify-tasks 1", "--verify-tasks requires --executor cluster, not ray"),
         ("--executor cluster --coordinator h -j 2", "--workers does not apply to a cluster"),
         ("--executor cluster --coordinator h --detach", "--detach requires an output directory"),

@@ -135,7 +135,7 @@ def test_a_word_that_is_no_text_has_no_row_and_the_advice_works(shell):
 
 
 def test_counts_stay_lines_under_the_name_of_csv_and_a_note_says_how_to_get_it(shell, run):
-    assert b"choose with --to tsv or --to csv" in run("wordcount --single -o a.csv").err
+    assert b"with --to tsv or --to csv" in run("wordcount --single -o a.csv").err
     assert run("wordcount -o b.csv --to csv").err == run("wordcount -o c.parquet --to tsv").err == b""
     assert (shell.folder / "a.csv").read_bytes() == (shell.folder / "c.parquet").read_bytes() == COUNTS
     assert (shell.folder / "b.csv").read_bytes() == b'word,count\n"a,1",1\n"b,2",1\n"k,v",1\n'

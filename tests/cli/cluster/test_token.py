@@ -35,4 +35,4 @@ def test_what_a_worker_was_given_is_a_file_for_it(token, shell, tmp_path):
     (shell.folder / "given").chmod(0o600)
     shell.env["MRCORE_TOKEN_FILE"] = "given"
     assert token("show", "--join").status == 0
-    token("show", "--submit").failed(2, "no submit token: given")
+    token("show", "--submit").failed(2, "no submit token in given")

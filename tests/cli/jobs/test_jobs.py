@@ -306,7 +306,7 @@ class TestCancel:
         record.end("succeeded")
 
     def test_of_a_job_that_does_not_run(self, shell, failed):
-        assert shell.run("jobs", "cancel", "last").failed(2, f"not running: job {failed.id}: it failed")
+        assert shell.run("jobs", "cancel", "last").failed(2, f"{failed.id} is not running: it failed")
         assert not failed.cancel_wanted()
 
     @pytest.mark.parametrize("wait", ["-1", "nan", "inf", "soon"])

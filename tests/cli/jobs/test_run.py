@@ -91,7 +91,7 @@ def test_standard_input_is_read_where_nothing_is_named(folder):
         ("jobs.py", "ambiguous job: jobs.py has Count, Last, Difference: write jobs.py:NAME"),
         ("jobs.py:none", "no class or function 'none': jobs.py: it has Count"),
         ("jobs.py:other", "no class or function 'other': jobs.py: it has Count"),
-        ("jobs.py:nothing", "nothing returned int: return a dataset that has not been run"),
+        ("jobs.py:nothing", "nothing returned int, not a dataset"),
     ],
 )
 def test_a_name_that_is_no_job_is_bad_usage(folder, job, said):

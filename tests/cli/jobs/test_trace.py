@@ -145,7 +145,7 @@ class TestOutput:
             ("", 2, "empty output path"),
             ("none/trace.json", 4, "no such file"),
             ("here", 4, "not a regular file"),
-            ("/dev/null", 4, "write to it with >"),
+            ("/dev/null", 4, "redirect standard output"),
         ],
     )
     def test_that_cannot_be(self, shell, record, path, status, said):

@@ -98,9 +98,9 @@ def test_other_spellings(tables, text, same):
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("", "its end: expected a column or a value"),
-        ("n > 1 and", "its end: expected a column"),
-        ("(n > 1", "its end: expected ')'"),
+        ("", "the end of the condition: expected a column or a value"),
+        ("n > 1 and", "the end of the condition: expected a column"),
+        ("(n > 1", "the end of the condition: expected ')'"),
         ("n > 1 && x > 1", "character 7 (&& x > 1): expected a comparison, 'and'"),
         ("t = DE", "character 5 (DE): no column 'DE': put text in single quotes, as in 'DE'"),
         ("dai > 1", "character 1 (dai > 1): no column 'dai': did you mean 'day'? The columns are id, n"),
@@ -117,8 +117,8 @@ def test_other_spellings(tables, text, same):
         ("n not 1", "expected 'in', 'like' or 'between'"),
         ("n > 99999999999999999999", "character 5"),
         ("print('x') = 1", "unknown function"),
-        ("(" * 999 + "n", "nested more than 50 deep"),
-        ("not " * 999, "nested more than 50 deep"),
+        ("(" * 999 + "n", "nested more than 50 levels deep"),
+        ("not " * 999, "nested more than 50 levels deep"),
     ],
     ids=lambda text: text[:20],
 )

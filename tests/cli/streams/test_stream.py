@@ -172,7 +172,7 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
         ("run job.py:ending in.csv -o out --state new", 2, "ending has only bounded input: read it with follow=True"),
         ("run job.py:clicks in.csv --state new", 2, "the stream has no output: name a directory with -o"),
         ("run job.py:placed in.csv -o out --state new", 2, "placed returns a sink with its own output: remove -o"),
-        ("run job.py:number in.csv -o out --state new", 2, "number returned int: return a dataset"),
+        ("run job.py:number in.csv -o out --state new", 2, "number returned int, which cannot run"),
         (
             "run job.py in.csv -o out --state new",
             2,

@@ -39,7 +39,7 @@ def test_a_view_of_a_job_is_listed_shown_and_asked(shell):
 @pytest.mark.parametrize(
     ("words_of", "status", "said"),
     [
-        (("get", "nothing", "a"), 3, "no view: nothing"),
+        (("get", "nothing", "a"), 3, "no such view: nothing"),
         (("rebuild", "v", "--every", "5"), 2, "with its unit"),
         (("rebuild", "v", "--state", "state"), 1, "not running"),
     ],

@@ -41,5 +41,5 @@ def test_a_file_of_the_user_stops_it_before_it_writes(shell, tmp_path, content):
 def test_a_place_that_is_no_local_directory_is_refused(shell, tmp_path):
     (tmp_path / "file").write_text("mine")
     assert shell.run("demo", str(tmp_path / "file")).failed(2, "is not a directory")
-    assert shell.run("demo", "").failed(2, "DIR is empty")
+    assert shell.run("demo", "").failed(2, "DIR is an empty")
     assert shell.run("demo", "s3://bucket/demo").failed(2, "cannot be a URL")

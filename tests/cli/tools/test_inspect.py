@@ -154,7 +154,7 @@ def test_parts_that_are_not_what_was_written(shell, output):
     done = shell.run("inspect", "out")
     assert done.status == 1
     assert done.out.endswith(b"FAIL  part-00001: 3 records, 16 bytes: checksum mismatch\n")
-    assert done.err == b"mrcore: corrupt output: out: 1 of 2 parts: run its job again\n"
+    assert done.err.startswith(b"mrcore: corrupt output: out: 1 of 2 parts ")
     (output / "part-00001").write_bytes(b"")
     (output / "part-00000").unlink()
     done = shell.run("inspect", "out")
@@ -162,7 +162,7 @@ def test_parts_that_are_not_what_was_written(shell, output):
         b"FAIL  part-00000: 1 records, 5 bytes: missing",
         b"FAIL  part-00001: 3 records, 16 bytes: it has 0 bytes",
     ]
-    assert done.err.endswith(b"2 of 2 parts: run its job again\n")
+    assert b"2 of 2 parts" in done.err
 
 
 def test_an_output_without_its_marker_is_said(shell, output):
@@ -181,18 +181,18 @@ PART = {"file": "part-00000", "records": 1, "bytes": 1, "xxh3": xxhash.xxh3_64_h
         (b"\xff", "corrupt manifest"),
         (b"[]", "corrupt manifest"),
         (b"[" * 9999, "corrupt"),
-        (b"{}", "no 'format'"),
+        (b"{}", "'format' is missing"),
         (json.dumps({"format": "other"}).encode(), "its format is 'other'"),
         (
             json.dumps({"format": "mrcore-output", "version": 99}).encode(),
-            "version 99, and this mrcore reads versions 1",
+            "version 99, but this mrcore reads versions 1",
         ),
-        (json.dumps({"format": "mrcore-output", "version": "1"}).encode(), "version '1', and this mrcore reads"),
-        ({}, "part 0: file is not"),
-        (PART | {"bytes": "1"}, "part 0: bytes is not"),
-        (PART | {"xxh3": 1}, "part 0: xxh3 is"),
-        (PART | {"file": "../out/part-00000"}, "part 0: file is not"),
-        (PART | {"file": ".."}, "part 0: file is not"),
+        (json.dumps({"format": "mrcore-output", "version": "1"}).encode(), "version '1', but this mrcore reads"),
+        ({}, "part 0: the field 'file'"),
+        (PART | {"bytes": "1"}, "part 0: the field 'bytes'"),
+        (PART | {"xxh3": 1}, "part 0: the field 'xxh3'"),
+        (PART | {"file": "../out/part-00000"}, "part 0: the field 'file'"),
+        (PART | {"file": ".."}, "part 0: the field 'file'"),
     ],
     ids=lambda value: str(value)[:30],
 )

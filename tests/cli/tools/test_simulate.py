@@ -47,8 +47,8 @@ def test_several_seeds_and_what_happened_in_them(shell):
         ("--seed -1", "--seed"),
         ("--seed 4294967296", "not a seed"),
         ("--seeds 5", "not a range of seeds: '5'"),
-        ("--seeds 5:5", "no seeds"),
-        ("--seeds 5:4", "no seeds"),
+        ("--seeds 5:5", "seeds is empty"),
+        ("--seeds 5:4", "seeds is empty"),
         ("--seed 1 --seeds 1:2", "not allowed with"),
     ],
 )

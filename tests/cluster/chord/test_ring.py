@@ -136,7 +136,7 @@ def test_a_ring_needs_more_hosts_than_may_die():
         ChordConfig().check_first(twice)
     with pytest.raises(UsageError, match="7 members on 3 hosts"):
         ChordConfig(members_per_host=2).check_first((*twice[:6], make_member("a3", "a", 1)))
-    with pytest.raises(UsageError, match="tries is below 1"):
+    with pytest.raises(UsageError, match="tries must be at least 1"):
         ChordConfig(tries=0)
 
 

@@ -147,7 +147,7 @@ def test_a_value_that_somebody_sent_in_the_meantime_is_kept():
 
 def test_copies_are_on_different_hosts():
     members = [make_member(f"{host}{number}", host, 1) for host in "abcd" for number in (1, 2)]
-    with pytest.raises(UsageError, match="4 copies, but a successor list has only 3 hosts"):
+    with pytest.raises(UsageError, match="4 copies: use 1 to 3"):
         ValueNode(members[0], ChordConfig(members_per_host=2), random.Random(1), join, 4)
     world = RingWorld(1, 8, ChordConfig(members_per_host=2), make_node, loss=0, hosts=4)
     for place in PLACES:

@@ -178,7 +178,7 @@ def test_pieces_of_blobs_wait_until_the_worker_takes_them(cluster):
     assert [type(peer.next()) for peer in (patient, greedy)] == [wire.Registered] * 2
     patient.say(*[AskPiece(name, 0)] * 50)
     greedy.say(*[AskPiece(name, 0)] * 500)
-    wait_for(lambda: any("refused v: the worker requests file pieces faster" in note for note in cluster.notes))
+    wait_for(lambda: any("refused v: the worker requests file chunks faster" in note for note in cluster.notes))
     assert cluster.server.ends["w"]._connection.waiting < 2 * WAITING_BYTES
     assert all(patient.next() == BlobPiece(name, 0, data) for _ in range(50))
     while greedy.next() is not None:  # what was sent before still comes

@@ -233,7 +233,7 @@ def test_the_work_is_kept_when_the_wait_is_over(tmp_path, monkeypatch):
 
 def test_different_versions_are_refused(pool, tmp_path, monkeypatch):
     monkeypatch.setattr(relay, "own_build", lambda: "mrcore 0.1, Python 3.1, abacus")
-    with pytest.raises(UsageError, match=r"has mrcore .* and this program mrcore 0.1, Python 3.1, abacus: install"):
+    with pytest.raises(UsageError, match=r"has mrcore .* program has mrcore 0.1, Python 3.1, abacus: install"):
         count_words(pool, tmp_path)
 
 

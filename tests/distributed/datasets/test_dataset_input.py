@@ -73,7 +73,7 @@ def test_a_dataset_that_is_not_there_is_no_input(cluster, tmp_path, folder, say,
     say("put", "files", folder)
     inputs = find_inputs(["cluster:files/csv"])
     assert [one.path for one in inputs] == [b"cluster:files/csv/half=%d/rows.csv" % half for half in (1, 2)]
-    with pytest.raises(InputError, match="no dataset other: 'mrcore cluster ls' lists them"):
+    with pytest.raises(InputError, match="no dataset other: 'mrcore cluster ls' lists"):
         find_inputs(["cluster:other"])
     with pytest.raises(InputError, match="no part missing in dataset files"):
         find_inputs(["cluster:files/missing"])

@@ -131,7 +131,7 @@ def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_ref
     with contextlib.closing(SmallCluster(tmp_path, workers=1)) as cluster:
         wait_for(cluster.server.coordinator.scheduler.hosts)
         with (
-            pytest.raises(UsageError, match="--verify-tasks 1 needs 2 workers, and there is 1 worker: start more"),
+            pytest.raises(UsageError, match="--verify-tasks 1 needs 2 workers, but there is 1 worker: start more"),
             cluster.executor(work.folder, verify_tasks=1, opener=notes),
         ):
             pass

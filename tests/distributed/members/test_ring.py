@@ -158,5 +158,5 @@ def test_other_rings_and_false_places_count_for_nothing(bus):
     one.hear(module._RING.pack(7) + messages.encode(question))
     assert len(bus.said) == 1
     for false in (two.node.me._replace(id=1), make_member("x", "h1", 0)):
-        with pytest.raises(ProtocolError, match="wrong position"):
+        with pytest.raises(ProtocolError, match="position that does not match"):
             one.hear(module._RING.pack(7) + messages.encode(messages.Fetch(false, one.node.me, 1, 5)))

@@ -102,7 +102,7 @@ def change(output, edit, name="_receipt.json"):
     [
         ("another byte", "part-00001 has different contents"),
         ("a missing part", "part-00000 is missing"),
-        ("a part left out", "the output of task 1 is in no part"),
+        ("a part left out", "no part file has the output of task 1"),
         ("another digest", "0 coordinators have signed"),
         ("too few signatures", "2 coordinators have signed"),
         ("one signature twice", "2 coordinators have signed"),
@@ -220,7 +220,7 @@ def test_coordinators_notice_that_they_have_other_lists_of_the_same_number(keys)
 
 
 def test_keys_are_made_for_a_number_of_coordinators_that_helps(keys, tmp_path):
-    for count, why in ((3, "use 4 for 1 Byzantine fault"), (5, "use 4 for 1 Byzantine fault")):
+    for count, why in ((3, "use 4 for 1 fault"), (5, "use 4 for 1 fault")):
         with pytest.raises(UsageError, match=why):
             make_keys(os.fsencode(tmp_path / "more"), [Address("h", number) for number in range(count)])
     with pytest.raises(MrcoreError, match="keys already exist"):

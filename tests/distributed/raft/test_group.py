@@ -234,7 +234,7 @@ def test_a_coordinator_that_was_alone_founds_a_group(tmp_path):
     done.wait()
     alone.close()
     try:
-        with pytest.raises(UsageError, match="only itself"):
+        with pytest.raises(UsageError, match="only its own address"):
             group.start_seat(1, peers=(*group.addresses, *free_addresses(1)))
         group.start_seat(1)
         assert group.server.backend.secret == secret

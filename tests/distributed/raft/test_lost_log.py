@@ -19,14 +19,14 @@ def test_who_has_lost_its_log_is_refused_until_it_joins_as_a_new_voter(group, ho
     folder = Path(os.fsdecode(group.path(number, b"raft")))
     if how == "it is damaged":
         (folder / "journal").write_bytes(bytes(200))
-        with pytest.raises(CorruptionError, match=r"corrupt journal: .*: remove .*raft, and start it with --join"):
+        with pytest.raises(CorruptionError, match=r"corrupt journal: .*: remove .*raft, and start .* with --join"):
             group.start_seat(number)
     if how == "the file is gone":
         (folder / "journal").unlink()
     else:
         shutil.rmtree(folder)
     for _ in range(2):  # a refusal changes nothing
-        with pytest.raises(UsageError, match=r"the log is missing: .*--join"):
+        with pytest.raises(UsageError, match=r"log is missing: .*--join"):
             group.start_seat(number)
     name = group.start_seat(number, joins=True).links.me
     assert name.startswith(f"{number}.")

@@ -54,7 +54,7 @@ def test_a_list_is_the_same_for_the_same_files_and_outlives_the_worker(tmp_path)
     assert lists_in(tmp_path)[0].lists == {}
 
 
-@pytest.mark.parametrize("path, why", [("/no/such", "No such file"), ("a/b", "absolute"), ("/dev/zero", "save it as")])
+@pytest.mark.parametrize("path, why", [("/no/such", "No such file"), ("a/b", "absolute"), ("/dev/zero", "as a file")])
 def test_what_cannot_be_read_is_said_in_words(tmp_path, path, why):
     _, find = lists_in(tmp_path)
     assert why.lower() in find(path).lower()

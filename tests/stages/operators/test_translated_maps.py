@@ -186,7 +186,7 @@ def test_the_command_reports_fallbacks_and_skips_the_same_records(shell):
     assert b"map(Job.map) [translated]" in shell.run(*job, "--dry-run").out
     done = shell.run(*job, "-v", "--skipped", "on.jsonl")
     assert done.out == b"a\t[1, 10]\nb\t[2]\n"
-    assert b"2 records ran translated, 1 fell back to Python" in done.err
+    assert b"2 records ran as native code, 1 fell back to Python" in done.err
     assert b"records_fallback 1" in shell.run("jobs", "show", "last").out
     shell.env["MRCORE_TRANSLATE"] = "0"
     assert shell.run(*job, "--skipped", "off.jsonl").out == done.out
