@@ -30,6 +30,6 @@ def check_not_warc(path: bytes, head: bytes) -> None:
     if is_warc(head):
         name = "standard input" if shown_name(path) == STDIN else shown(path)
         raise InputError(
-            f"cannot read a WARC or WET file as lines, because its documents are records: {name}: read it separately "
-            "from other files, with --format warc or mr.read_warc()"
+            f"a WARC or WET file, whose documents are records and not lines: {name}: read it apart from other files, "
+            "with --format warc or mr.read_warc()"
         )

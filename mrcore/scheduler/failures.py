@@ -88,10 +88,10 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
             core.journal(RecordSkipped(name, index, task, record))
             return
         if failure is FailureClass.USER_CODE:
-            doom(core, job, f"a task failed twice on the same record: {text}", attempt.id)
+            doom(core, job, f"failed twice on the same record: {text}", attempt.id)
             return
     if failures >= options.attempts_max:
-        doom(core, job, f"{failures} attempts failed, so the task has reached its attempt limit: {text}", attempt.id)
+        doom(core, job, f"{failures} attempts failed, and no more may: {text}", attempt.id)
 
 
 def may_move(core: Core, attempt: Attempt) -> bool:
@@ -203,6 +203,4 @@ def time_out(core: Core) -> None:
         for attempt in stalled_attempts:
             if job.state == jobs_of.RUNNING and attempt.state == attempts_of.RUN:
                 core.cancel(attempt, CancelReason.TIMED_OUT, attempts_of.TIMED_OUT)
-                _charge(
-                    core, attempt, FailureClass.TIMEOUT, "the attempt timed out: it read no input for too long", b""
-                )
+                _charge(core, attempt, FailureClass.TIMEOUT, "it read nothing for too long", b"")

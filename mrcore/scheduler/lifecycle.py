@@ -88,7 +88,7 @@ def _check_reads(core: Core, stages: tuple[StageSpec, ...]) -> str | None:
     for name, index in [read for stage in stages for read in stage.reads_steps]:
         job = core.jobs.get(name)
         if job is None:
-            return _gone(name) if name in core.ledger.jobs else f"it reads job {name}, which has not been submitted"
+            return _gone(name) if name in core.ledger.jobs else f"it reads job {name}, and nobody has submitted that"
         if not 0 <= index < len(job.stages):
             return f"it reads stage {index} of job {name}, which has {len(job.stages)} stages"
     return None
@@ -96,7 +96,7 @@ def _check_reads(core: Core, stages: tuple[StageSpec, ...]) -> str | None:
 
 def _gone(name: str) -> str:
     """Returns the error message for a job that depends on the ended job ``name``."""
-    return f"it reads job {name}, which has ended: a job must be held until all jobs that read its output have finished"
+    return f"it reads job {name}, which has ended: hold a job until no other one reads it"
 
 
 def begin(core: Core, ledgers: list[JobLedger]) -> None:
@@ -246,7 +246,7 @@ def reopen(core: Core, stage: Stage) -> None:
         if stage.state != stages_of.COMPLETE or not stage.job.is_running:
             continue  # already reopened through another reader, or its job has ended
         if stage.gone:
-            doom(core, stage.job, f"an output is lost and cannot be recomputed: {_gone(stage.gone)}")
+            doom(core, stage.job, f"an output is lost, and cannot be made again: {_gone(stage.gone)}")
             continue
         event = stages_of.OUTPUT_LOST if stage.inputs_complete() else stages_of.BOTH_LOST
         stage.state = core.stage.step(stage.state, event)

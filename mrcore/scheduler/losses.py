@@ -146,25 +146,20 @@ def _move_readers(core: Core, source: Stage, reader: Worker, loss: Loss) -> None
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
             if not local_faults.exclude(core, attempt.stage, reader):
-                doom(
-                    core, attempt.stage.job, f"no worker can fetch outputs from other workers: {_explained(core, loss)}"
-                )
+                doom(core, attempt.stage.job, f"no worker can fetch the outputs of others: {_explained(core, loss)}")
 
 
 def _explained(core: Core, loss: Loss) -> str:
     """Returns the cause of a lost output and a remedy, for use in an error message."""
     holder = _shown_worker(core, loss.holder)
     if loss.reason is None:
-        return f"{holder} was lost: check the workers' logs for why they lose their connection"
+        return f"{holder} was lost: check why workers lose their connection, in their logs"
     if loss.reason is LossReason.UNREACHABLE:
         readers = ", ".join([_shown_worker(core, name) for name in sorted(loss.readers)])
-        remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tests the ports"
+        remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tries them"
         return f"{readers} cannot reach {holder}: {remedy}"
     location = f" on {holder}" if loss.holder else ""
-    return (
-        f"it was {loss.reason.value}{location}: check the disk, and whether another process removes or changes files "
-        "there"
-    )
+    return f"it was {loss.reason.value}{location}: check the disk, and what else removes or changes files there"
 
 
 def _shown_worker(core: Core, name: str) -> str:

@@ -131,7 +131,7 @@ def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
         if leaves_capacity and (stage.state == stages_of.FETCHING) == waits and fits(stage, worker):
             task = _pick(core, stage, worker)
             if task >= 0 and stage.numbers[task] >= ATTEMPTS_PER_LIFE:
-                doom(core, job, f"task {stage.index}/{task} did not complete in {ATTEMPTS_PER_LIFE} attempts")
+                doom(core, job, f"task {stage.index}/{task}: {ATTEMPTS_PER_LIFE} attempts, and none came to an end")
                 return False
             if task >= 0:
                 stage.pending -= 1

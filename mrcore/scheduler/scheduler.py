@@ -337,9 +337,7 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
     stage.log.append(task)
     stage.durations.append(core.now_ns - speculation.begun(attempt))
     if exceeded_limit:
-        lifecycle.doom(
-            core, stage.job, f"the stage has more than {exceeded_limit} distinct counter names: use fewer", attempt.id
-        )
+        lifecycle.doom(core, stage.job, f"more than {exceeded_limit} names of counters: use fewer", attempt.id)
         return
     if stage.is_final:
         stage.job.unpublished += bool(holder)

@@ -55,33 +55,30 @@ class JobOptions(msgspec.Struct, frozen=True, array_like=True):
 def check_job(stages: tuple[StageSpec, ...], options: JobOptions) -> str | None:
     """Validates a job's stages and options. Returns an error message, or None if they are valid."""
     if not (1 <= options.weight <= _INT64_MAX and 1 <= options.attempts_max <= ATTEMPTS_MAX):
-        bounds = f"both must be at least 1, and attempts_max at most {ATTEMPTS_MAX}"
-        return f"invalid weight {options.weight} or attempts_max {options.attempts_max}: {bounds}"
+        bounds = f"both are at least 1, attempts at most {ATTEMPTS_MAX}"
+        return f"weight {options.weight} and attempts_max {options.attempts_max}: {bounds}"
     if not 1 <= options.replicas <= REPLICAS_MAX:
-        return f"replicas is {options.replicas}: expected 1 to {REPLICAS_MAX}"
+        return f"replicas is {options.replicas}: 1 to {REPLICAS_MAX} are possible"
     if not 0 <= options.verify_tasks <= VERIFY_TASKS_MAX:
-        return f"verify_tasks is {options.verify_tasks}: expected 0 to {VERIFY_TASKS_MAX}"
+        return f"verify_tasks is {options.verify_tasks}: 0 to {VERIFY_TASKS_MAX} are possible"
     for name in ("backoff_ns", "backoff_ns_max", "skip_bad_max", "timeout_ns"):
         if not 0 <= (value := getattr(options, name)) <= _INT64_MAX:
-            return f"{name} is {value}: expected 0 to {_INT64_MAX}"
+            return f"{name} is {value}: 0 to {_INT64_MAX} are possible"
     if not 1 <= len(stages) <= STAGES_MAX:
-        return f"the job has {len(stages)} stages: expected 1 to {STAGES_MAX}"
+        return f"a job of {len(stages)} stages: 1 to {STAGES_MAX} are possible"
     for index, stage in enumerate(stages):
         if not 0 <= stage.tasks <= TASKS_MAX:
-            return f"stage {index} has {stage.tasks} tasks: expected 0 to {TASKS_MAX}"
+            return f"stage {index} has {stage.tasks} tasks: up to {TASKS_MAX} are possible"
         if any(not 0 <= read < index for read in stage.reads) or len(set(stage.reads)) != len(stage.reads):
-            return f"stage {index} reads {stage.reads}: it may only read earlier stages, each once"
+            return f"stage {index} reads {stage.reads}: name earlier stages, each once"
         if len(set(stage.reads_steps)) != len(stage.reads_steps):
             return f"stage {index} reads {stage.reads_steps}: name each stage of another job once"
         if stage.hosts and len(stage.hosts) != stage.tasks:
-            return f"stage {index} has {stage.tasks} tasks but lists hosts for {len(stage.hosts)}"
+            return f"stage {index} has {stage.tasks} tasks and hosts for {len(stage.hosts)}"
         sizes = (stage.task_bytes,) if isinstance(stage.task_bytes, int) else stage.task_bytes
         if sizes is stage.task_bytes and len(sizes) != stage.tasks:
-            return f"stage {index} has {stage.tasks} tasks but lists input sizes for {len(sizes)}"
+            return f"stage {index} has {stage.tasks} tasks and sizes for {len(sizes)}"
         numbers = (stage.memory_bytes, stage.cpu_milli, stage.fetch_from_percent, *sizes)
         if min(numbers) < 0 or max(numbers) > _INT64_MAX:
-            return (
-                f"stage {index} has a size or resource value below 0 or above {_INT64_MAX}: its values range from "
-                f"{min(numbers)} to {max(numbers)}"
-            )
+            return f"stage {index} has a number below 0 or above {_INT64_MAX}: {min(numbers)}, {max(numbers)}"
     return None

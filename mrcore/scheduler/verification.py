@@ -129,11 +129,11 @@ def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]],
         if (worker := core.workers.get(worker_name)) is not None:
             failures.pardon(core, worker)
     worker_names = ", ".join(dict.fromkeys([worker_name for workers in answers.values() for worker_name in workers]))
-    evicted_note = f", and {', '.join(evicted)} gave a differing result earlier" if evicted else ""
+    evicted_note = f", and {', '.join(evicted)} had differed before" if evicted else ""
     # The driver puts the task's name in front of this text.
     text = (
-        f"gives a different result each time: {worker_names} do not agree{evicted_note}: make its function "
-        "deterministic, or run the job without --verify-tasks; if it is already deterministic, more workers are "
-        f"faulty than --verify-tasks {job.ledger.options.verify_tasks} tolerates"
+        f"gives another result each time: {worker_names} do not agree{evicted_note}: make its function deterministic, "
+        "or run the job without --verify-tasks; if it is, more workers are wrong than "
+        f"--verify-tasks {job.ledger.options.verify_tasks} protects from"
     )
     doom(core, job, text, attempt.id)

@@ -91,23 +91,17 @@ def _say(worker: Worker, need: _Need) -> str:
     """Returns a message that explains why ``worker``, the closest match, cannot run a task that requires ``need``."""
     name = worker.name
     if need.build not in ("", worker.build):
-        return (
-            f"no worker has the mrcore build that the job needs, {need.build}: {name} has "
-            f"{worker.build or 'not reported a build'}"
-        )
+        return f"no worker has its build, {need.build}: {name} has {worker.build or 'none that it names'}"
     if worker.memory_bytes < need.memory_bytes:
         required_mib = -(-need.memory_bytes // _MIB)
         available_mib = worker.memory_bytes // _MIB
-        return f"no worker has enough memory: a task needs {required_mib:,} MiB, and {name} has {available_mib:,} MiB"
+        return f"no worker has enough memory: a task needs {required_mib:,} MiB, and {name} has {available_mib:,}"
     if worker.cpu_milli < need.cpu_milli:
         required_cpus = f"{need.cpu_milli / 1000:g}"
         available_cpus = f"{worker.cpu_milli / 1000:g}"
         return f"no worker has enough processors: a task needs {required_cpus}, and {name} has {available_cpus}"
     if worker.state == workers_of.AVOIDED:
-        return (
-            f"all workers that could take its tasks, such as {name}, are temporarily avoided: attempts kept failing "
-            "there"
-        )
+        return f"all workers that could take its tasks are avoided for a time, as {name}: attempts kept failing there"
     if worker.state == workers_of.DRAINING:
-        return f"all workers that could take its tasks, such as {name}, are about to leave"
-    return f"all workers that could take its tasks, such as {name}, have lost their connection"
+        return f"all workers that could take its tasks are about to leave, as {name}"
+    return f"all workers that could take its tasks have lost their connection, as {name}"

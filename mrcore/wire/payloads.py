@@ -33,7 +33,7 @@ def decode_payload(decoder: msgspec.msgpack.Decoder[M], payload: bytes | memoryv
     try:
         return decoder.decode(payload)
     except _NO_MESSAGE as error:
-        raise ProtocolError(f"a protocol message does not parse: {error}") from error
+        raise ProtocolError(f"a message that does not parse: {error}") from error
 
 
 class UnknownMessage(msgspec.Struct, frozen=True):
@@ -74,7 +74,7 @@ class Codec(Generic[M]):
         try:
             payload = msgspec.msgpack.encode(message)
         except _NO_BYTES as error:
-            raise ProtocolError(f"a protocol message cannot be sent: {error}") from error
+            raise ProtocolError(f"a message that cannot be sent: {error}") from error
         self.decode(payload)
         return payload
 
@@ -90,7 +90,7 @@ class Codec(Generic[M]):
                 sends a tag that this direction does not have, the method returns :class:`UnknownMessage` instead.
         """
         if len(payload) > self.size_max:
-            raise ProtocolError(f"a message of {len(payload)} bytes is too large: the limit is {self.size_max}")
+            raise ProtocolError(f"message of {len(payload)} bytes: the limit is {self.size_max}")
         try:
             return decode_payload(self._decoder, payload)
         except ProtocolError:

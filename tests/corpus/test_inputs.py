@@ -33,7 +33,7 @@ def test_warc_is_never_read_as_lines(shell, words):
 
 def test_warc_is_not_read_as_lines_from_a_pipe_or_by_methods(shell):
     done = shell.run("stats", "--format", "text", stdin_bytes=gzip.compress(WET))
-    assert done.failed(3, "documents are records: standard input", "--format warc")
+    assert done.failed(3, "records and not lines: standard input", "--format warc")
     with pytest.raises(mr.InputError, match="a WARC or WET file"):
         mr.read_text(shell.write("a.warc", WET)).dedup().collect(mr.Inline())
 

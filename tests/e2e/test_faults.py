@@ -187,7 +187,7 @@ def test_a_function_that_hangs_is_ended(shell):
 def test_a_function_that_always_hangs_is_the_end(shell):
     write_job(shell, "time.sleep(99)")
     done = shell.run(*ARGS, "-o", "out", "--task-timeout", "0.3", "--max-attempts", "1")
-    assert done.failed(1, "read no input for too long", "map task ")
+    assert done.failed(1, "read nothing for too long", "map task ")
     assert done.seconds < PATIENCE_S
     assert shell.gone()
 

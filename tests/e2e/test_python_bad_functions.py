@@ -94,7 +94,7 @@ YIELDING = {  # what is yielded: words of the error
     "'1', 2": "a key of type str, but earlier keys were of type int: convert them to one type",
     "(1,), 2": "a key of type tuple[int], but earlier keys were of type int",
     "True, 2": "a key of type bool, but earlier keys were of type int: write int(x)",
-    "1 << 63, 2": "a key is outside of int64: an int of 64 bits; write str(key)",
+    "1 << 63, 2": "a key outside of int64: an int of 64 bits; write str(key)",
 }
 
 

@@ -37,7 +37,7 @@ def work(where: ClusterPlace, number: int, until: float, seen: list[tuple[object
         try:
             if value:
                 wrote = ask(cluster, CommitDataset(key, value, 1, (), replaces=True), DatasetProgress, ANSWER_S)
-                if "another driver is writing" in wrote.error:
+                if "somebody else writes" in wrote.error:
                     continue
                 if not wrote.is_written:
                     raise MrcoreError(wrote.error)

@@ -108,4 +108,4 @@ def test_a_job_that_no_worker_can_run_says_who_comes_nearest(cluster):
     said = job.process.stderr.readline()
     job.process.terminate()
     job.process.communicate()
-    assert re.search(rb"the job waits: no worker has .* needs, mrcore 9.*: w\d-\w+ has mrcore \d", said), said
+    assert re.search(rb"the job waits: no worker has its build, mrcore 9.*: w\d-\w+ has mrcore \d", said), said

@@ -97,7 +97,7 @@ def test_how_the_last_process_ended_is_why_the_job_failed(told, text, said):
     end_process(told, "w", text)
     (ended,) = told.said(do.EndJob)
     assert ended.attempt == AttemptId("j", 0, 0, 0)
-    assert ended.error == f"1 attempts failed, so the task has reached its attempt limit: {said}"
+    assert ended.error == f"1 attempts failed, and no more may: {said}"
 
 
 def test_a_worker_is_lost_from_the_end_of_its_lease_until_it_comes_back(told_with):

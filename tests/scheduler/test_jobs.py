@@ -128,7 +128,7 @@ def test_counters_of_ever_new_names_end_the_job_before_they_fill_the_memory(told
     for number in range(11):
         told.finish(next(iter(told.running)), counters={f"{number}-{name}": 1 for name in range(1000)})
     (ended,) = told.said(do.EndJob)
-    assert ended.outcome == "failed" and "more than 10000 distinct counter names" in ended.error
+    assert ended.outcome == "failed" and "more than 10000 names of counters" in ended.error
 
 
 def test_a_job_that_is_submitted_again_is_treated_as_the_last_word_says(told):
@@ -178,5 +178,5 @@ def test_a_stage_of_many_tasks_may_have_fewer_counters_and_none_is_made_beyond_t
     ledger = told.scheduler.ledger.jobs["j"].stages[0]
     finish_one(told, counters={"f": 1})
     (ended,) = told.said(do.EndJob)
-    assert ended.outcome == "failed" and "more than 5 distinct counter names" in ended.error
+    assert ended.outcome == "failed" and "more than 5 names of counters" in ended.error
     assert sorted(ledger.counters) == list("abcde")

@@ -86,12 +86,12 @@ def test_a_step_that_lost_an_output_and_what_it_was_made_from_fails(told):
         assert not told.said(do.EndJob)
         miss(told, "", AttemptId("second", 0, 0, 0))
     (end,) = told.said(do.EndJob)
-    assert end.outcome == "failed" and "cannot be recomputed: it reads job first, which has ended" in end.error
+    assert end.outcome == "failed" and "cannot be made again: it reads job first, which has ended" in end.error
 
 
 @pytest.mark.parametrize(
     ("reads", "why"),
-    [((("first", 1),), "has 1 stages"), ((("j", 0),), "not been submitted"), ((("first", 0),) * 2, "once")],
+    [((("first", 1),), "has 1 stages"), ((("j", 0),), "nobody has submitted"), ((("first", 0),) * 2, "once")],
     ids=str,
 )
 def test_stages_that_cannot_be_read_are_refused(told, reads, why):

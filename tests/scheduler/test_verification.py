@@ -152,7 +152,7 @@ def test_a_function_that_gives_another_result_each_time_fails_its_job_and_nobody
     answer(told, b"2", 1)
     (end,) = told.said(do.EndJob)
     assert end.attempt[1:3] == (0, 1)
-    assert end.error.startswith("gives a different result each time: ") and "\n" not in end.error
+    assert end.error.startswith("gives another result each time: ") and "\n" not in end.error
     assert not told.scheduler.ledger.evicted
     told.submit(StageSpec(4), job="next")
     assert {start.worker for start in told.running.values() if start.attempt.job == "next"} == set("abcd")
@@ -223,4 +223,4 @@ def test_a_slow_check_gets_a_second_attempt_where_the_task_was_not_answered(told
 
 def test_too_many_checks_are_refused(told):
     told.submit(StageSpec(1), verify_tasks=6)
-    assert told.said(do.EndJob)[0].error == "verify_tasks is 6: expected 0 to 5"
+    assert told.said(do.EndJob)[0].error == "verify_tasks is 6: 0 to 5 are possible"

@@ -16,12 +16,12 @@ NEED = "mrcore 0.6.0, Python 3.11, x86_64"
         ({}, "there is no worker"),
         (
             {"a": {"build": "mrcore 0.5.0, Python 3.11, x86_64"}, "b": {"build": "mrcore 0.6.0, Python 3.12, x86_64"}},
-            f"no worker has the mrcore build that the job needs, {NEED}: b has mrcore 0.6.0, Python 3.12, x86_64",
+            f"no worker has its build, {NEED}: b has mrcore 0.6.0, Python 3.12, x86_64",
         ),
-        ({"a": {}}, f"no worker has the mrcore build that the job needs, {NEED}: a has not reported a build"),
+        ({"a": {}}, f"no worker has its build, {NEED}: a has none that it names"),
         (
             {"a": {"build": NEED, "memory_bytes": 10 * MIB}, "b": {"build": NEED, "memory_bytes": 12 * MIB}, "c": {}},
-            "no worker has enough memory: a task needs 20 MiB, and b has 12 MiB",
+            "no worker has enough memory: a task needs 20 MiB, and b has 12",
         ),
         (
             {"a": {"build": NEED, "cpu_milli": 1500}, "b": {"build": NEED, "memory_bytes": 1}},
@@ -47,10 +47,10 @@ def test_a_job_that_waits_for_a_slot_only_has_to_be_patient(told):
 @pytest.mark.parametrize(
     "event, why",
     [
-        (of.WorkerDrained("w", 1 << 32 | 1), "all workers that could take its tasks, such as w, are about to leave"),
+        (of.WorkerDrained("w", 1 << 32 | 1), "all workers that could take its tasks are about to leave, as w"),
         (
             of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.BROKEN),
-            "all workers that could take its tasks, such as w, have lost their connection",
+            "all workers that could take its tasks have lost their connection, as w",
         ),
         (of.WorkerEnded("w", 1 << 32 | 1, of.EndCause.GOODBYE), "there is no worker"),
     ],
@@ -70,5 +70,5 @@ def test_avoided_workers_are_named(told_with):
     told.worker("small", memory_bytes=1, build="a")
     told.fail(next(iter(told.running)), of.FailureClass.DISK_FULL)
     told.wait(1)
-    why = "all workers that could take its tasks, such as full, are temporarily avoided: attempts kept failing there"
+    why = "all workers that could take its tasks are avoided for a time, as full: attempts kept failing there"
     assert told.scheduler.why_waiting("j") == why

@@ -298,7 +298,7 @@ class World:
             broken("goes_on", f"liars have made the job fail: {self.outcome}")
         if self.outcome:
             self._count("not deterministic")
-            if "a different result each time" not in self.outcome or ledger.evicted:
+            if "another result each time" not in self.outcome or ledger.evicted:
                 broken("nobody_blamed", f"{list(ledger.evicted)} are evicted: {self.outcome}")
         elif not self.is_random:
             wrong = [one.worker for some in self._heard.values() for one in some if one.answer.startswith(b"lie")]

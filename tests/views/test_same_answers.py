@@ -162,9 +162,9 @@ REFUSED = {
         lambda rows: by_shop(rows, m=mr.max("price")),
         lambda rows: by_shop(rows, m=mr.min("price")),
     ),
-    "may drop a row": (lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None),
+    "may drop a row that it passed before": (lambda rows: by_shop(rows, n=mr.count()).where(mr.col("n") < 9), None),
     "changes the key": (lambda rows: by_shop(rows, n=mr.count()).with_columns(shop=mr.col("n")), None),
-    "may change a session's start": (
+    "may get a new start": (
         lambda rows: rows.with_time("ts", unit="s").window(mr.Sessions("4s"), grace="1s").agg(n=mr.count()),
         None,
     ),

@@ -135,7 +135,7 @@ class DriverSession:
             if isinstance(message, wire.StepKnown):
                 self.refuse(
                     message.step,
-                    MrcoreError(f"the step's saved state is too large to send, so start the job from scratch: {error}"),
+                    MrcoreError(f"too much is known of the step, so begin anew: {error}"),
                 )
             else:  # the driver will reconnect and receive the job's current state
                 self._server.note(f"job {self.job}: cannot send {type(message).__name__} to its driver: {error}")
@@ -220,9 +220,7 @@ class DriverSession:
     def _gather(self, step: str, submission: Submission, size: int) -> None:
         """Downloads a step's missing blobs from the driver, replicates them, and then submits the step."""
         if size + sum(pending.size for name, pending in self._gathering.items() if name != step) > WAITING_BYTES_MAX:
-            self.refuse(
-                step, UsageError("too many steps are waiting for their files to upload: submit them one at a time")
-            )
+            self.refuse(step, UsageError("too many steps at a time wait for their files: submit one after the other"))
             return
         blobs = blobs_of(submission.payload)
         number = self._submissions + 1

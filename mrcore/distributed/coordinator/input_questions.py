@@ -37,11 +37,7 @@ class InputQuestions:
         hosts = self._coordinator.scheduler.hosts()
         if question.host not in hosts:
             available = ", ".join(sorted(hosts)[:10]) or "none"
-            tell(
-                InputsFound(
-                    question.number, b"", f"no worker is on host {question.host}: hosts with workers: {available}"
-                )
-            )
+            tell(InputsFound(question.number, b"", f"no worker is on host {question.host}: there are {available}"))
             return
         number = next(self._numbers)
         self._open[number] = _Asked(hosts[question.host], question.number, tell)

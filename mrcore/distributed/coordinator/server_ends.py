@@ -162,10 +162,7 @@ class WorkerEnd:
         existing = self._server.ends.get(self._session.worker)
         if existing is not None and existing.is_alive and existing.addresses != self.addresses:
             where = f" at {existing.addresses[0]}" if existing.addresses else ""
-            self._admit(
-                f"a worker{where} has the same name: use --dir to choose a directory that is not a copy of that "
-                "worker's"
-            )
+            self._admit(f"a worker{where} has the same name: name a directory with --dir that is no copy")
         elif not self.refuse_loopback():
             self._server.ports.check(self._session.worker, self.addresses, self._admit)
 

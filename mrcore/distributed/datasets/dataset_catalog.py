@@ -209,7 +209,7 @@ class DatasetCatalog:
         if existing is not None and existing.id != dataset and not replaces:
             return f"dataset exists: {name}: name another one, or remove it with 'mrcore cluster rm {name}'"
         if claim is not None and claim.dataset != dataset and now < claim.until:
-            return f"another driver is writing the dataset {name}: choose another name, or wait"
+            return f"somebody else writes the dataset {name} now: name another one, or wait"
         self._claims[name] = _Claim(dataset, now + CLAIM_S)
         return ""
 
@@ -245,15 +245,13 @@ class DatasetCatalog:
         names = [part.name for part in message.parts]
         error = self._why_taken(message.name, message.dataset, replaces=message.replaces)
         if not error and len(set(names)) < len(names):
-            error = "two parts of a dataset have the same name: give each part a unique name"
+            error = "two parts of a dataset have the same name: give them others"
         if error:
             return tell(wire.DatasetProgress(False, error=error))
         pending = self._pending.get(message.dataset)
         previous = pending
         if previous is None and len(self._pending) >= PENDING_MAX:
-            return tell(
-                wire.DatasetProgress(False, error="too many datasets are being written at a time: try again later")
-            )
+            return tell(wire.DatasetProgress(False, error="too many datasets are written at a time: try again later"))
         if pending is None or pending.record is None:
             pending = _Pending(message, self._key(message.dataset))
             self._pending[message.dataset] = pending

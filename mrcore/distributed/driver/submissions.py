@@ -76,9 +76,9 @@ def check_tasks(submission: Submission, size_of: Callable[[str], int]) -> None:
     if len(blobs) != len(submission.stages) or any(
         size_of(blob.name) < _OFFSET_BYTES * stage.tasks for blob, stage in zip(blobs, submission.stages, strict=True)
     ):
-        raise UsageError("the coordinator does not have the tasks of this step: run the job again")
+        raise UsageError("the coordinator has not got the tasks of this step: run the job again")
     if (tasks := sum(stage.tasks for stage in submission.stages)) > TASKS_MAX:  # stages may name the same blob
-        raise UsageError(f"the step has {tasks:,} tasks, but the limit is {TASKS_MAX:,}")
+        raise UsageError(f"a step of {tasks:,} tasks: up to {TASKS_MAX:,} are possible")
 
 
 def encode_payload(payload: Payload) -> bytes:

@@ -26,9 +26,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_OUT_OF_RANGE = (
-    "is out of range, or its result is: years must be 1 to 9999, and ints must fit in 64 bits: filter such rows out"
-)
+_OUT_OF_RANGE = "is out of range, or its result: times have the years 1 to 9999, and ints 64 bits: filter such rows out"
 _TYPES: dict[type, str] = {
     datetime.datetime: "timestamp",
     datetime.date: "date",
@@ -42,7 +40,7 @@ _TRUNCATED = Kind(
 )
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
 _WANTED = {
-    "time": "it takes dates and timestamps: convert numbers with mr.from_epoch(), and text with str.to_datetime()",
+    "time": "it takes dates and timestamps: mr.from_epoch() makes them of numbers, and str.to_datetime() of text",
     "text": "it takes text: convert the value with cast(str)",
     "number": "it takes numbers: convert the value with cast(int)",
     "difference": "it takes the difference of two dates or timestamps: parse texts with str.to_datetime() first",
@@ -134,7 +132,7 @@ def _of_digits(input_type: str, kind: str) -> _Recipe:
     """Returns the kernel parameters that strictly parse digits such as 20260131 as a date or timestamp."""
     time_format = "%Y%m%d" if kind == "date" else "%Y%m%d%H%M%S%.6f"
     return _parse(kind, input_type, time_format, True)._replace(
-        problem=f"is not a valid {kind}: filter such rows out first"
+        problem=f"is no {kind} of the calendar: filter such rows out first"
     )
 
 
@@ -272,9 +270,7 @@ def _from_microseconds(count: Any) -> Any:
     if isinstance(count, list):
         return list(map(_from_microseconds, count))
     if not abs(count) <= INT_MAX:  # also rejects NaN
-        raise OverflowError(
-            f"{count} microseconds is not a valid duration of at most 292,000 years: filter such rows out"
-        )
+        raise OverflowError(f"{count} microseconds are no duration of at most 292,000 years: filter such rows out")
     return datetime.timedelta(microseconds=count if isinstance(count, int) else float(count))
 
 

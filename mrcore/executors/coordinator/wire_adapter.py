@@ -35,15 +35,13 @@ def check_submission(job: str, stages: tuple[StageSpec, ...], options: JobOption
         UsageError: the name cannot be part of a file's name, or the stages cannot be run.
     """
     if not is_step_name(job):
-        raise UsageError(f"invalid job name {job!r}: use 1 to {STEP_NAME_MAX} letters, digits, _ and -")
+        raise UsageError(f"a job named {job!r}: take 1 to {STEP_NAME_MAX} letters, digits, _ and -")
     error = check_job(stages, options)
     if error is not None:
         raise UsageError(error)
     for index, stage in enumerate(stages):
         if sum(stages[source_index].tasks for source_index in stage.reads) > fields.INPUTS_TOTAL_MAX:
-            raise UsageError(
-                f"tasks of stage {index} read more than {fields.INPUTS_TOTAL_MAX} task outputs, which is the limit"
-            )
+            raise UsageError(f"tasks of stage {index} read more than {fields.INPUTS_TOTAL_MAX} outputs")
 
 
 def parse_output_name(name: str) -> AttemptId:

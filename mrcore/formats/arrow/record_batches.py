@@ -61,7 +61,7 @@ def table_made(result: Any, columns: Sequence[Column] | None = None) -> Any:
         try:
             arrays.append(typed_array(result.column(column.name), column.type))
         except arrow.ArrowInvalid as error:
-            problem = f"a value does not fit type {column.type} of column {column.name!r}"
+            problem = f"a value that does not fit type {column.type} of column {column.name!r}"
             raise ValueError(f"{problem}: {error}: declare the type with schema=") from None
     return arrow.table(arrays, [column.name for column in columns])
 

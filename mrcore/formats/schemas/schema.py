@@ -88,7 +88,7 @@ def read_schema(given: Given, *, is_json: bool = False, is_wide: bool = False) -
             entry.name, kind, path=entry.path or tuple(entry.name.split(".")), format=time_format
         )
     if not columns:
-        raise UsageError(f"the schema has no columns: {place}: write a line for each column, such as: amount float")
+        raise UsageError(f"a schema without columns: {place}: write a line for each, such as: amount float")
     return tuple(columns.values())
 
 

@@ -127,18 +127,18 @@ cdef class KeyCodec:
         """
         cdef size_t start = out.used
         if self.descending is not None and (type(key) is not tuple or len(<tuple>key) < len(self.descending)):
-            raise KeyTypeError(f"a key has type {show_kinds(kinds_of(key))}, but the order has {len(self.descending)} "
+            raise KeyTypeError(f"a key of type {show_kinds(kinds_of(key))}, but the order has {len(self.descending)} "
                                "directions: yield tuples with a value for each")
         if not self.put_whole(key, out):
             out.used = start
             self.widen(kinds_of(key))
             if not self.put_whole(key, out):
                 raise ValueError(
-                    "a key contains a datetime whose time zone has a UTC offset only at times; write str(key)"
+                    "a datetime whose zone has an offset only at times; write str(key)"
                 )
         if self.may_imitate and count_signatures(out.bytes + start, out.used - start) > self.nones:
             raise ValueError(
-                "a key contains the reserved bytes with which mrcore encodes None; write repr(key)"
+                "a key that has the bytes by which mrcore encodes None; write repr(key)"
             )
         return 0
 
@@ -402,11 +402,11 @@ cdef class KeyCodec:
 
 
 cdef object surrogate_error(str key):
-    return ValueError(f"a key contains a lone surrogate, which UTF-8 cannot encode: {key[:100]!r}")
+    return ValueError(f"a key with a lone surrogate, which UTF-8 has no form for: {key[:100]!r}")
 
 
 cdef object large_int_error(object key):
-    return ValueError(f"a key is outside of int64: an int of {key.bit_length()} bits; write str(key)")
+    return ValueError(f"a key outside of int64: an int of {key.bit_length()} bits; write str(key)")
 
 
 cdef inline const char *tuple_end(const char *letter) noexcept:

@@ -24,7 +24,7 @@ from mrcore.kernels.shuffle._c cimport (
 )
 
 
-BUSY = "the values of a group were read while one of them was being loaded, by its unpickling or another thread"
+BUSY = "the values of a group were asked for while one of them was being loaded, by that one or in another thread"
 NO_VALUE = object()
 
 cdef enum:

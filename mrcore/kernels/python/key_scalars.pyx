@@ -131,7 +131,7 @@ cdef char put_datetime(object key, Scratch out) except -1:
         seconds = timedelta_days(offset) * 86400 + timedelta_seconds(offset)
         microseconds -= seconds * SECOND_US + timedelta_microseconds(offset)
         if not 0 <= microseconds < (MR_DATE_MAX - MR_DATE_MIN + 1) * MR_DAY_US:
-            raise ValueError(f"a key is outside of the years 1 to 9999 in UTC: {key}; "
+            raise ValueError(f"a key outside of the years 1 to 9999 in UTC: {key}; "
                              "write key.replace(tzinfo=datetime.UTC)")
     put_number(microseconds, 8, out)
     return c"t" if offset is None else c"z"

@@ -83,7 +83,7 @@ def _kinds(key: Any, depth: int) -> str:
     """Returns the type code of a key or element that is nested in ``depth`` tuples."""
     if type(key) is tuple:
         if depth >= DEPTH_MAX:
-            raise KeyTypeError(f"a key has tuples nested more than {DEPTH_MAX} deep")
+            raise KeyTypeError(f"a key with tuples nested more than {DEPTH_MAX} deep")
         return "(" + "".join(_kinds(element, depth + 1) for element in key) + ")"
     letter = _letter(key)
     if letter is None:

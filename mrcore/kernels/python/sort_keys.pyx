@@ -88,7 +88,7 @@ cdef int put_key(object value, Scratch out, uint8_t none_tag, int depth) except 
         return put_real(value, out)
     if kind is tuple or kind is list:
         if depth >= DEPTH_MAX:
-            raise KeyTypeError(f"a key has tuples nested more than {DEPTH_MAX} deep")
+            raise KeyTypeError(f"a key with tuples nested more than {DEPTH_MAX} deep")
         put_number(TUPLE if kind is tuple else LIST, 1, out)
         for element in value:
             put_key(element, out, none_tag, depth + 1)

@@ -56,7 +56,7 @@ cdef object object_of(mr_type kind, int64_t value):
         return Decimal((<const char *>text)[:text_size].decode())
     day = value if kind == _c.MR_TYPE_DATE else _c.mr_time_day(value)
     if not _c.MR_DATE_MIN <= day <= _c.MR_DATE_MAX:
-        raise OverflowError(f"a date is out of Python's range: it is {abs(day) // 366} years from 1970 or more")
+        raise OverflowError(f"a date out of Python's range: {abs(day) // 366} years from 1970 or more")
     date = _c.mr_date_of(day)
     if kind == _c.MR_TYPE_DATE:
         return date_new(<int>date.year, date.month, date.day)

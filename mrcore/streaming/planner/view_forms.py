@@ -109,11 +109,9 @@ def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
         return "its key is not the grouping key: write group_by(KEY).agg(...).changes(), and remove key="
     windows = groups.input
     if isinstance(windows, InSessions) and (windows.grace or windows.early):
-        return "an update may change a session's start time, which is part of its key: remove grace= and early="
+        return "an updated session may get a new start, which is its key: remove grace= and early="
     if not keeps_open_windows(plan) and BOUNDS[1] not in [column.name for column in columns_of(plan) or ()]:
-        return (
-            f"its rows do not show whether their windows had closed when cut() was called: keep the column {BOUNDS[1]}"
-        )
+        return f"its rows do not show whether their windows had closed at the cut: keep the column {BOUNDS[1]}"
     may_change = not isinstance(windows, InSessions | InWindows) or (
         isinstance(windows, InWindows) and bool(windows.step.grace or windows.step.early)
     )
@@ -122,10 +120,7 @@ def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
             if any(name in (*key, BOUNDS[1]) and expression != Col(name) for name, expression in plan.columns):
                 return "a transformation after agg() changes the key: compute the key before group_by()"
         elif may_change and not isinstance(plan, Changes):
-            return (
-                "a filter after the aggregation may drop a row whose earlier version is already in the view: filter "
-                "query results instead"
-            )
+            return "a filter after the aggregation may drop a row that it passed before: filter query results instead"
         plan = plan.inputs[0]
     return ""
 

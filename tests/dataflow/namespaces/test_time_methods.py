@@ -177,7 +177,7 @@ def test_strict_parsing_fails_only_on_rows_that_it_gets(tmp_path):
 
 @pytest.mark.parametrize("parts", [(2026, 2, 29), (2026, 0, 101), (2026, 1, 1, -1), (2026, 1, 1, 0, 0, 60)])
 def test_parts_that_the_calendar_lacks_fail(tmp_path, parts):
-    with pytest.raises(mr.MrcoreError, match="is not a valid timestamp"):
+    with pytest.raises(mr.MrcoreError, match="is no timestamp of the calendar"):
         values_of(csv_of(tmp_path, parts[0]), mr.datetime("x", *parts[1:]))
 
 

@@ -56,7 +56,7 @@ def test_a_name_belongs_to_the_first_who_claims_it(cluster, tmp_path, say):
     (tmp_path / "a").write_text("a")
     with DatasetWriter(cluster_of(cluster, tmp_path), "logs", 1, print) as first:
         status, _, err = say("put", "logs", tmp_path / "a")
-        assert (status, err) == (4, "mrcore: another driver is writing the dataset logs: choose another name, or wait\n")
+        assert (status, err) == (4, "mrcore: somebody else writes the dataset logs now: name another one, or wait\n")
         first.write([PartSource("a", bytes(tmp_path / "a"))])
     status, _, err = say("put", "logs", tmp_path / "a")
     assert (status, "dataset exists: logs" in err) == (4, True)

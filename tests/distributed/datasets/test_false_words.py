@@ -72,4 +72,4 @@ def test_of_two_drivers_that_skip_the_claim_one_gets_the_name(cluster, driver, m
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit(), commit(dataset=OTHER))
     answers = [driver.next(), driver.next()]
-    assert [one.error[:14] for one in sorted(answers, key=lambda one: one.error)] == ["", "another driver"]
+    assert [one.error[:21] for one in sorted(answers, key=lambda one: one.error)] == ["", "somebody else writes "]

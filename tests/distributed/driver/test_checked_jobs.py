@@ -71,7 +71,7 @@ def test_a_function_that_is_not_deterministic_is_named_and_nobody_is_evicted(tmp
     work = Work(tmp_path / "job")
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
         with (
-            pytest.raises(UserCodeError, match=r"\Amap task 0 .* gives a different result each time: .*--verify-tasks"),
+            pytest.raises(UserCodeError, match=r"\Amap task 0 .* gives another result each time: .*--verify-tasks"),
             cluster.executor(work.folder, verify_tasks=1) as executor,
         ):
             list(executor.run(Step("map", work.python_specs(1, moody))))

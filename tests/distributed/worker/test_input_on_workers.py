@@ -104,7 +104,7 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
     rows = mr.read_csv(f"{host}:{disk}/rows.csv")
     with pytest.raises(InputError, match="on another machine"):
         rows.write_csv(tmp_path / "out", executor=mr.Local(workers=1))
-    with pytest.raises(InputError, match=f"no worker is on host elsewhere: hosts with workers: {host}"):
+    with pytest.raises(InputError, match=f"no worker is on host elsewhere: there are {host}"):
         mr.read_csv(f"elsewhere:{disk}/rows.csv")
     with pytest.raises(InputError, match=f"absolute path of a file on a worker, as in {host}:/"):
         find_inputs([f"{host}:rows.csv"])

@@ -42,7 +42,7 @@ def test_what_json_shows_is_read_back():
     [
         ("no file", UsageError, "unknown type 'file': write int, float, string"),
         ("nofile", InputError, "cannot read: nofile"),
-        ({}, UsageError, "the schema has no columns"),
+        ({}, UsageError, "a schema without columns"),
         ("id int, v", UsageError, "a column has no type: schema, line 2: 'v'"),
         ("id int, id float", UsageError, "duplicate column name: schema: 'id'"),
         ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints a valid one"),

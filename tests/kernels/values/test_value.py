@@ -136,5 +136,5 @@ def test_what_no_column_has_stays_an_object(value: Any):
 
 
 def test_a_date_that_python_lacks_is_an_error():
-    with pytest.raises(OverflowError, match="a date is out of Python's range"):
+    with pytest.raises(OverflowError, match="a date out of Python's range"):
         value_of("date", 3_000_000)
