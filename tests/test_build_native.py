@@ -59,7 +59,7 @@ def work(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return done
 
 
-def test_what_did_not_change_is_not_made_again(work: list[str]) -> None:
+def test_unchanged_targets_are_not_rebuilt(work: list[str]) -> None:
     first = [native.build_object(unit, RECIPE)[0] for unit in (PLAIN, KERNEL)]
     assert work == ["compile", "translate", "compile"]
     work.clear()
@@ -97,7 +97,7 @@ def test_what_did_not_change_is_not_made_again(work: list[str]) -> None:
         "shared",
     ],
 )
-def test_a_changed_circumstance_makes_what_depends_on_it(
+def test_a_changed_build_setting_rebuilds_its_dependents(
     work: list[str], changed: dict[str, object], plain: bool, kernel: list[str]
 ) -> None:
     for unit in (PLAIN, KERNEL):
@@ -153,7 +153,7 @@ def test_the_library_is_linked_again_when_csrc_changed(work: list[str]) -> None:
     assert work == ["compile", "link"]
 
 
-def test_what_was_not_finished_is_not_used(work: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unfinished_build_outputs_are_not_used(work: list[str], monkeypatch: pytest.MonkeyPatch) -> None:
     def dies(command: list[str]) -> None:
         Path(command[-1]).write_text("half")
         raise SystemExit("killed")
@@ -175,7 +175,7 @@ def test_the_store_does_not_grow_without_end() -> None:
     assert len(os.listdir(native.STORE)) == native.KEPT
 
 
-def test_tools_are_told_by_compiler_python_and_the_variables_they_heed(
+def test_a_toolchain_is_identified_by_compiler_python_and_environment(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     compiler = tmp_path / "cc"
@@ -200,12 +200,12 @@ def test_tools_are_told_by_compiler_python_and_the_variables_they_heed(
     assert seen[-1] == seen[-2]
 
 
-def test_a_missing_compiler_is_said_with_the_remedy() -> None:
+def test_a_missing_compiler_is_reported_with_the_remedy() -> None:
     with pytest.raises(SystemExit, match=r"no-such-compiler: is not there: install gcc .* or name another in CC"):
         native.identify_tools(["no-such-compiler"])
 
 
-def test_a_compiler_that_fails_is_said_with_its_command() -> None:
+def test_a_failing_compiler_is_reported_with_its_command() -> None:
     module = load()
     with pytest.raises(SystemExit, match=r"false ended with 1: false -O3 -c mr_fold\.c -o "):
         module.build_object(PLAIN, RECIPE._replace(compile=("false",)))

@@ -23,7 +23,7 @@ def test_every_error_is_public_and_has_its_exit_status(name, status):
     assert kind.exit_code == status
 
 
-def test_the_tree_holds_nothing_else():
+def test_the_errors_module_has_only_the_listed_exceptions():
     found = {name for name, value in vars(errors).items() if isinstance(value, type) and issubclass(value, Exception)}
     assert found == set(STATUSES)
 

@@ -15,20 +15,20 @@ def test_dir_shows_what_is_public_and_nothing_else():
     assert set(shown) == set(mr.__all__) - {"__version__"} == set(mr._DEFINED_IN) - {"__version__"}
 
 
-def test_looking_loads_nothing():
+def test_dir_loads_no_submodule():
     script = "import sys, mrcore; dir(mrcore); print([m for m in sys.modules if m.startswith('mrcore')])"
     done = subprocess.run([sys.executable, "-P", "-c", script], capture_output=True, text=True, check=True)
     assert done.stdout == "['mrcore']\n"
 
 
-def test_help_tells_of_each_name():
+def test_help_documents_each_name():
     text = pydoc.plain(pydoc.render_doc(mr))
     missing = [name for name in mr._DEFINED_IN if name != "__version__" and name not in text.partition("FILE\n")[0]]
     assert missing == []
     assert "class MapReduce" in text and "read_text(" in text
 
 
-def test_a_name_that_is_not_there_says_which_is_near():
+def test_an_unknown_name_gets_a_suggestion():
     with pytest.raises(AttributeError, match="did you mean 'read_text'"):
         mr.read_txt  # noqa: B018
 

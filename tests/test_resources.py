@@ -35,11 +35,11 @@ def machine(tmp_path, monkeypatch):
     return write
 
 
-def test_without_groups_it_is_what_the_machine_has(machine):
+def test_without_cgroups_the_machine_resources_are_available(machine):
     assert (resources.cores(), resources.available_memory()) == (8, 64 * GIB)
 
 
-def test_affinity_counts(machine, monkeypatch):
+def test_cpu_affinity_limits_the_cores(machine, monkeypatch):
     monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {3, 5, 7})
     assert resources.cores() == 3
 
@@ -210,7 +210,7 @@ class TestVersion1:
 @pytest.mark.parametrize(
     "nonsense", [b"", b"\n\n", b"\xff\xfe", b"12 34 56", b"0x10", b"-5", b"1e9", b"lots", b"\0" * 9], ids=ascii
 )
-def test_what_cannot_be_read_limits_nothing(machine, nonsense):
+def test_unreadable_limits_are_ignored(machine, nonsense):
     names = ("cpu.max", "memory.max", "memory.current", "memory.limit_in_bytes", "memory.usage_in_bytes",
              "cpu.cfs_quota_us", "cpu.cfs_period_us")  # fmt: skip
     machine({f"a/{name}": nonsense for name in names}, "0::/a\n")
@@ -232,13 +232,13 @@ def test_files_that_are_not_there_limit_nothing(monkeypatch):
     assert resources.available_memory() == 1 << 62
 
 
-def test_of_this_machine():
+def test_cores_and_memory_of_this_machine_are_plausible():
     assert 1 <= resources.cores() <= len(os.sched_getaffinity(0))
     assert 16 << 20 < resources.available_memory() < 1 << 50
 
 
 @pytest.mark.parametrize(("soft", "count"), [(40, 40), (1024, 1024), (resource.RLIM_INFINITY, 1 << 20)])
-def test_descriptors(monkeypatch, soft, count):
+def test_the_descriptor_count_follows_the_soft_limit(monkeypatch, soft, count):
     monkeypatch.setattr(resource, "getrlimit", lambda which: (soft, resource.RLIM_INFINITY))
     assert resources.descriptors() == count
 
@@ -257,7 +257,7 @@ class Kernel:
         return self.result
 
 
-def test_the_clock_is_as_right_as_the_kernel_says(monkeypatch):
+def test_the_clock_error_comes_from_the_kernel(monkeypatch):
     monkeypatch.setattr(ctypes, "CDLL", lambda *_, **how: Kernel(1_500, 0x2001))
     assert resources.kernel_clock() == (1_500_000, True)
     monkeypatch.setattr(ctypes, "CDLL", lambda *_, **how: Kernel(16_000_000, 0x40, 5))
@@ -267,7 +267,7 @@ def test_the_clock_is_as_right_as_the_kernel_says(monkeypatch):
         resources.kernel_clock()
 
 
-def test_this_kernel_says_something():
+def test_the_real_kernel_reports_a_plausible_clock_error():
     error_ns, is_synchronised = resources.kernel_clock()
     assert 0 <= error_ns <= 16_000_000_000 and is_synchronised in (True, False)
 

@@ -16,7 +16,7 @@ from scipy.sparse import csr_array
 
 import mrcore as mr
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "tests/sharing"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "tests/support"))
 import corpus_reference as reference
 
 

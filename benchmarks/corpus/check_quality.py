@@ -24,7 +24,7 @@ from datatrove.utils.word_tokenizers import SpaCyTokenizer
 
 from mrcore.corpus.quality_rules import FINEWEB_C4_LIMITS, PRESETS, QualityFilter, quality_rules
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "tests/sharing"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "tests/support"))
 import quality_reference as reference
 
 REASONS = [  # datatrove's names for the rules, in mrcore's order

@@ -40,7 +40,7 @@ def test_a_size_is_a_number_and_a_unit(written, size):
     "written",
     ["", "K", "MiB", "64X", "64iB", "sixty", "1..5M", "-1", "1e30", "nan", "inf", "8388608TiB", "64M64", "0x10"],
 )
-def test_what_is_no_size_is_refused_by_its_text(written):
+def test_an_invalid_size_is_refused_and_quoted(written):
     with pytest.raises(UsageError, match="size") as error:
         config.parse_size(written)
     assert repr(written) in str(error.value)

@@ -46,11 +46,11 @@ def advice(site, direct_url):
         None,
     ],
 )
-def test_without_a_checkout_it_names_the_requirements(direct_url, tmp_path):
+def test_install_advice_names_the_requirements_without_a_checkout(direct_url, tmp_path):
     assert advice(tmp_path, direct_url) == REQUIREMENTS
 
 
-def test_with_a_checkout_it_names_the_extra(tmp_path):
+def test_install_advice_names_the_extra_in_a_checkout(tmp_path):
     checkout = tmp_path / "a checkout"
     (checkout / "mrcore").mkdir(parents=True)
     (checkout / "pyproject.toml").touch()

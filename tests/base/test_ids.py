@@ -30,7 +30,7 @@ def test_an_attempt_has_one_spelling(attempt):
     assert parse_task(attempt.task_name) == attempt._replace(attempt=0)
 
 
-def test_what_names_no_attempt_is_refused():
+def test_an_invalid_attempt_id_is_refused():
     for text in (
         "",
         "job",

@@ -26,7 +26,7 @@ from mrcore.base.spelling import likely_meant
         ("unit price", "unit_price"),
     ],
 )
-def test_slips(typed, meant):
+def test_a_typo_is_matched_to_the_intended_name(typed, meant):
     assert likely_meant(typed, ["other", meant, "--"]) == meant
 
 
@@ -55,10 +55,10 @@ def test_slips(typed, meant):
     ],
     ids=lambda text: text[:12],
 )
-def test_unrelated_names(typed, other):
+def test_an_unrelated_name_is_not_suggested(typed, other):
     assert likely_meant(typed, [other]) is None
 
 
-def test_the_nearest_wins_and_then_the_first():
+def test_the_nearest_name_is_suggested_and_ties_go_to_the_first():
     assert likely_meant("colum", ["columnar", "columns", "column"]) == "column"
     assert likely_meant("cat", ["cut", "car"]) == "cut"

@@ -55,11 +55,11 @@ def observed(kind):
     )
 
 
-def test_it_equals_the_standard_one():
+def test_our_named_tuple_behaves_like_the_standard_one():
     assert observed(Ours) == observed(Theirs)
 
 
-def test_mistakes_are_errors():
+def test_misuse_of_a_named_tuple_raises_an_error():
     with pytest.raises(TypeError, match=r"Ours.__new__\(\) missing 1 required positional argument: 'x'"):
         Ours()
     with pytest.raises(ValueError, match="'y'"):

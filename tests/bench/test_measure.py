@@ -35,7 +35,7 @@ def test_a_detached_process_is_counted_and_killed():
     assert not os.path.exists(f"/proc/{int(Path('pid').read_text())}")
 
 
-def test_a_time_limit_and_a_missing_program():
+def test_a_timeout_kills_the_command_and_a_missing_program_is_an_error():
     assert measure(["sleep", "1000"], timeout_s=0.01).status == -signal.SIGKILL
     with pytest.raises(MrcoreError, match=r"cannot measure \./missing: .*No such file"):
         measure(["./missing"])

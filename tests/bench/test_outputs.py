@@ -66,7 +66,7 @@ def test_outputs_are_compared_by_their_records(ours, theirs, expected):
     assert said.startswith(expected) if "not compared" in expected else said == expected
 
 
-def test_the_order_is_the_answer_of_a_sort():
+def test_sorted_outputs_are_compared_in_order():
     ours = fingerprint_in("ours", {"a": b"1\n2\n"})
     theirs = fingerprint_in("theirs", {"a": b"2\n1\n"})
     assert str(compare_outputs(ours, theirs, is_sorted=True)) == "differs: the same 2 lines, in another order"
@@ -86,7 +86,7 @@ def test_a_long_line_is_compared_without_being_held(monkeypatch):
     assert ours == fingerprint_in("same", {"a": text + b"a"}) != fingerprint_in("other", {"a": text + b"b"})
 
 
-def test_a_corpus_job_beside_its_peers(capsys):
+def test_a_corpus_job_is_compared_with_its_peers(capsys):
     Path("a.jsonl.gz").write_bytes(gzip.compress(LINES))
     peers = "--peer 'right=zcat {input} | sort -ru | gzip >{output}' --peer 'wrong=zcat {input} | head -n 7'"
     report = bench(f"{peers} -- dedup a.jsonl.gz")
@@ -117,7 +117,7 @@ def test_statistics_are_not_compared():
     assert "records_out" not in ours["runs"][0] | theirs["runs"][0]
 
 
-def test_a_dataset_of_wet_records():
+def test_a_wet_benchmark_reports_documents_and_uncompressed_bytes():
     Path("a.wet.gz").write_bytes(gzip.compress(WET))
     ours, theirs = mr.read_warc("a.wet.gz").dedup().bench("r", workers=1, repeat=1, peers={"p": "echo {}"})["results"]
     assert (ours["uncompressed_bytes"], ours["runs"][0]["documents"]) == (len(WET), 10)
@@ -137,6 +137,6 @@ def test_a_fraction_cuts_no_document(job, content):
 @pytest.mark.parametrize(
     ("name", "content"), [("a.gz", gzip.compress(LINES)[:-9]), ("a.parquet", b"PAR1\0PAR1")], ids=["cut", "table"]
 )
-def test_an_uncompressed_size_that_is_unknown(name, content):
+def test_an_unknown_uncompressed_size_is_none(name, content):
     Path(name).write_bytes(content)
     assert Corpus(copied_paths([name])).uncompressed_bytes() is None

@@ -85,7 +85,7 @@ def test_a_function_runs_in_another_process():
     assert runs()[0]["digest"] == digest(b"3 1024 " + line for line in LINES)
 
 
-def test_a_function_that_cannot_run():
+def test_a_failing_or_unpicklable_function_fails_the_benchmark():
     with pytest.raises(MrcoreError, match="status 1: ZeroDivisionError"):
         bench_function(lambda *_: 1 / 0, [], "r")
     with pytest.raises(SerializationError):
@@ -121,7 +121,7 @@ def test_a_function_that_cannot_run():
         ("--peer 'p=echo >>{input}' -- sort in/a", 3, "changed"),
     ],
 )
-def test_errors(capsys, words, status, message):
+def test_a_failed_bench_command_prints_its_error_and_leaves_no_report(capsys, words, status, message):
     os.mkfifo("pipe")
     Path("a.gz").write_bytes(gzip.compress(b"".join(LINES)))
     Path("bench.json").write_text('{"format": "mrcore-bench", "version": 2}')

@@ -25,7 +25,7 @@ def exists(module: str, name: str) -> bool:
         return False
 
 
-def test_what_they_import_exists():
+def test_all_names_that_benchmarks_import_exist():
     found = list(imported())
     assert len(found) > 50
     assert [each for each in found if not exists(*each[1:])] == []

@@ -51,7 +51,7 @@ def run(bench, *words):
     return bench.main(["crawl", "--pairs=1", "--touch-mib=0", *words])
 
 
-def test_the_jobs_without_a_model(bench, capsys):
+def test_crawl_benchmarks_without_models_agree_with_their_peers(bench, capsys):
     pytest.importorskip("resiliparse")
     assert run(bench, "wet", "wet-read", "html", "--json=runs.json") == 0
     assert [entry["case"] for entry in json.loads(Path("runs.json").read_text())] == ["wet", "wet-read", "html"]
@@ -60,7 +60,7 @@ def test_the_jobs_without_a_model(bench, capsys):
         assert detail in printed
 
 
-def test_the_jobs_with_models(bench, capsys):
+def test_crawl_benchmarks_with_models_run(bench, capsys):
     for library in "fasttext", "tokenizers":
         pytest.importorskip(library)
     subprocess.run([sys.executable, "-P", "-c", TRAIN], check=True, capture_output=True)

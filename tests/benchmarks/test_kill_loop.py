@@ -21,12 +21,12 @@ def kill_loop(folder, *arguments):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("job", ["distinct", "sort-in-place"])
-def test_one_run_with_kills(tmp_path, job):
+def test_a_job_survives_one_run_with_kills(tmp_path, job):
     assert "2 runs" in kill_loop(tmp_path, job, "--seconds", "0", "--mib", "24"), "one without kills, one with"
 
 
 @pytest.mark.soak
 @pytest.mark.parametrize("job", ["python", "distinct", "distinct-file", "sort", "sort-file", "sort-in-place"])
-def test_a_minute_of_kills(tmp_path, job):
+def test_a_job_survives_a_minute_of_kills(tmp_path, job):
     counts = kill_loop(tmp_path, job, "--seconds", "60")
     assert "workers killed" in counts and "restarts" in counts

@@ -70,7 +70,7 @@ def test_a_line_that_is_not_a_count_is_refused(sum_lines: Path, tmp_path: Path, 
     assert "decimal number" in done.stderr
 
 
-def test_paths_of_an_index_count_from_behind_the_folder(sum_lines: Path, tmp_path: Path) -> None:
+def test_index_paths_are_compared_relative_to_the_input_folder(sum_lines: Path, tmp_path: Path) -> None:
     forms = {
         "absolute": b"word\t/some/where/tree/a.c,/some/where/tree/sub/b.c\nother\t/some/where/tree/tre/c.c\n",
         "from the folder": b"other\ttree/tre/c.c\nword\ttree/a.c,tree/sub/b.c\n",
@@ -143,7 +143,7 @@ def test_a_missing_group_is_found(programs: Path, rows: Path, groups: list[str],
     assert "a key is missing" in done.stderr
 
 
-def test_without_peers_nothing_is_timed_and_what_installs_them_is_said(tmp_path: Path) -> None:
+def test_without_peers_nothing_is_timed_and_install_advice_is_printed(tmp_path: Path) -> None:
     (tmp_path / "python").write_text("#!/bin/sh\nexit 1\n")
     (tmp_path / "python").chmod(0o755)
     wanted = ["--corpora", tmp_path, "--peers", "chdb,polars", "--peer-python", tmp_path / "python"]

@@ -146,7 +146,7 @@ def test_a_resource_is_made_once_and_again_after_a_failure(load, tmp_path):
     assert calls == [[], []]
 
 
-def test_a_folder_of_somebody_else_is_not_taken_for_a_resource(load, tmp_path):
+def test_a_foreign_folder_is_not_taken_for_a_resource(load, tmp_path):
     workspace = load("workspace")
     (tmp_path / "input").mkdir()
     (tmp_path / "input/mine").touch()

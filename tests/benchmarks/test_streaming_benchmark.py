@@ -23,7 +23,7 @@ def test_both_jobs_agree_with_the_pipeline(bench, capsys):
     assert capsys.readouterr().out.count("outputs are equal") == 2
 
 
-def test_another_answer_is_a_failure(bench, monkeypatch, capsys):
+def test_a_different_answer_fails_the_benchmark(bench, monkeypatch, capsys):
     monkeypatch.setitem(bench.JOBS, "cat", bench.Job("cat", "wc -c", ("pipeline",)))  # only mrcore adds TABs
     assert bench.main([*SMALL, "cat"]) == 1
     assert "outputs DIFFER" in capsys.readouterr().out

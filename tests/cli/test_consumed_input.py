@@ -20,22 +20,22 @@ def unread_after(shell, words, text=TABLE, skipped=b""):
 
 @pytest.mark.parametrize("skipped", [b"", b"title\n"])
 @pytest.mark.parametrize("words", ["sort", "sort -m", "sort -c -r", "sort -j 1", "sort /dev/stdin"])
-def test_sort_leaves_nothing(shell, words, skipped):
+def test_sort_consumes_all_of_standard_input(shell, words, skipped):
     assert unread_after(shell, words, skipped=skipped) == b""
 
 
 @pytest.mark.parametrize("words", ["sort --dry-run", "sort in"])
-def test_a_command_that_does_not_read_it_leaves_all(shell, words):
+def test_a_command_that_ignores_standard_input_leaves_it_unread(shell, words):
     assert unread_after(shell, words) == TABLE
 
 
 @pytest.mark.parametrize("skipped", [b"", b"title\n"])
 @pytest.mark.parametrize("words", ["wordcount", "head -n 1", "schema", "convert --to jsonl", "shuffle -o out/"])
-def test_other_commands_leave_nothing(shell, words, skipped):
+def test_other_commands_consume_all_of_standard_input(shell, words, skipped):
     assert unread_after(shell, words, skipped=skipped) == b""
 
 
-def test_a_program_leaves_nothing_but_each_of_its_jobs_reads_all(tmp_path):
+def test_a_program_consumes_standard_input_but_each_job_reads_all_of_it(tmp_path):
     (tmp_path / "in").write_bytes(TABLE)
     job = "print(mr.read_csv('-').size(mr.Inline()), os.read(0, 100))"
     with open(tmp_path / "in", "rb") as file:

@@ -58,14 +58,14 @@ def test_a_service_that_ends_slowly_is_not_disturbed(requests):
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
-def test_a_request_while_modules_are_loaded_comes_when_they_are(requests, number):
+def test_a_stop_request_is_deferred_until_modules_are_loaded(requests, number):
     os.kill(os.getpid(), number)
     with pytest.raises(Stopped) as stopped:
         requests.let_go()
     assert stopped.value.number == number
 
 
-def test_the_first_of_several_counts_and_stops_once(requests):
+def test_only_the_first_of_several_stop_signals_takes_effect(requests):
     requests.let_go()
     cleaned = False
     with pytest.raises(Stopped) as stopped:
@@ -107,7 +107,7 @@ def in_a_callback():
 
 
 @pytest.mark.parametrize("swallow", [in_a_destructor, in_a_function_that_catches_all, in_a_callback])
-def test_one_whose_exception_python_drops_comes_again(requests, capsys, swallow):
+def test_a_stop_request_is_raised_again_if_its_exception_is_swallowed(requests, capsys, swallow):
     requests.let_go()
     with pytest.raises(Stopped):
         swallow()
@@ -115,7 +115,7 @@ def test_one_whose_exception_python_drops_comes_again(requests, capsys, swallow)
     assert capsys.readouterr().err == ""
 
 
-def test_it_does_not_come_again_into_a_generator_that_is_closed_meanwhile(requests):
+def test_a_stop_request_does_not_interrupt_generator_cleanup(requests):
     requests.let_go()
     steps = []
 
@@ -135,7 +135,7 @@ def test_it_does_not_come_again_into_a_generator_that_is_closed_meanwhile(reques
     assert steps == ["closed"]
 
 
-def test_one_that_comes_when_the_outcome_stands_changes_nothing(requests):
+def test_a_stop_request_has_no_effect_once_the_outcome_is_final(requests):
     requests.let_go()
     requests.hold()
     os.kill(os.getpid(), signal.SIGTERM)
@@ -152,7 +152,7 @@ def test_signals_that_were_ignored_stay_ignored_and_handlers_are_told_apart():
     assert subprocess.run(command, capture_output=True, check=True).stdout == b"True True False\n"
 
 
-def test_it_loads_next_to_nothing_before_it_listens():
+def test_the_entry_point_imports_few_modules_before_handling_signals():
     code = "import sys; before = set(sys.modules); import mrcore.cli.entry; print(*sorted(set(sys.modules) - before))"
     out = subprocess.run([sys.executable, "-P", "-c", code], capture_output=True, check=True).stdout.decode().split()
     assert set(out) - {"__future__"} == {"mrcore", "mrcore.cli", "mrcore.cli.entry", "mrcore.cli.stop_requests"}

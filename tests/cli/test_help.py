@@ -84,7 +84,7 @@ def test_help_fits_two_screens_and_help_all_has_the_rest():
         ("submit sort", "--wait", "--split"),
     ],
 )
-def test_each_way_to_ask_for_help(shell, command, own, shared):
+def test_help_is_short_while_help_all_and_the_help_verb_are_complete(shell, command, own, shared):
     short, complete, by_verb = (
         shell.run(*line.split()).out.decode()
         for line in (f"{command} --help", f"{command} --help-all", f"help {command}")

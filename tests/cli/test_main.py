@@ -30,7 +30,7 @@ import mrcore
         (("wordcount", "-o", "", "x"), "empty output path"),
     ],
 )
-def test_nonsense_is_one_line_and_status_2(shell, args, said):
+def test_bad_usage_gives_a_one_line_error_and_status_2(shell, args, said):
     shell.write("x", b"x")
     assert shell.run(*args).failed(2, said)
 
@@ -53,7 +53,7 @@ def test_help_and_version_go_to_standard_output(shell):
         rest="slow",
     ),
 )
-def test_a_reader_that_has_enough_is_no_error(shell, command):
+def test_a_reader_that_closes_the_pipe_early_is_not_an_error(shell, command):
     shell.write("x", b"a b c " * 50_000)
     done = shell.sh(f"set -o pipefail; mrcore {command} | true")
     assert (done.status, done.err) == (0, b"")
@@ -89,7 +89,7 @@ def test_standard_descriptors_that_the_job_does_not_need_may_be_closed(shell, wo
 
 
 @pytest.mark.parametrize("where", ["2>&-", "2>/dev/full"])
-def test_an_error_that_cannot_be_said_still_has_its_status(shell, where):
+def test_an_error_that_cannot_be_printed_keeps_its_exit_status(shell, where):
     done = shell.sh(f"mrcore wordcount missing {where}")
     assert (done.status, done.out, done.err) == (3, b"", b"")
 
@@ -115,11 +115,14 @@ def test_a_traceback_of_ours_shows_only_when_asked_for(shell):
 @pytest.mark.parametrize(
     ("error", "said"),
     [
-        ("IndexError('lost')", "internal defect: IndexError: lost: run again with -v, and report this bug with the traceback"),
+        (
+            "IndexError('lost')",
+            "internal defect: IndexError: lost: run again with -v, and report this bug with the traceback",
+        ),
         ("OSError(24, '')", "too many open files: raise the limit (ulimit -n), or lower -j"),
     ],
 )
-def test_a_defect_is_called_one_and_points_to_v_and_few_descriptors_are_none(shell, error, said):
+def test_a_bug_is_reported_as_internal_but_a_lack_of_descriptors_is_not(shell, error, said):
     script = (
         "import mrcore.cli.jobs.graph_run as g, mrcore.cli.main as m, sys\n"
         f"def broken(*a): raise {error}\n"

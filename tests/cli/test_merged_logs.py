@@ -38,11 +38,11 @@ def merged(worker_ahead_ms):
     return [line[30:] for line in sorted(coordinator.log + worker.log)]
 
 
-def test_no_effect_stands_before_its_cause_although_clocks_differ():
+def test_merged_logs_keep_causal_order_despite_clock_skew():
     assert [merged(ahead_ms) for ahead_ms in (-300, 0, 300)] == [STORY] * 3
 
 
-def test_without_stamps_that_are_taken_over_effects_stand_before_their_causes():
+def test_merged_logs_lose_causal_order_without_timestamp_propagation():
     with planted("net/process_clock.py", "self._clock.receive(stamp, now_ms)", "pass"):
         assert merged(0) == STORY
         assert merged(-300) == [*STORY[1:3], STORY[0], STORY[3]]

@@ -41,7 +41,7 @@ VERBS = sorted(below(build_parser()))
         ("trace last -- b", "unexpected argument: b"),
     ],
 )
-def test_what_was_mistyped_and_what_it_may_have_been(line, said):
+def test_a_mistyped_argument_gets_a_suggestion(line, said):
     with pytest.raises(UsageError) as caught:
         parse(line.split())
     assert said in str(caught.value)
@@ -61,7 +61,7 @@ def test_what_was_mistyped_and_what_it_may_have_been(line, said):
         *((f"help {verb}", f"usage: mrcore {verb}", "--help") for verb in VERBS),
     ],
 )
-def test_help(capsys, line, start, some):
+def test_help_is_printed_to_standard_output(capsys, line, start, some):
     arguments = parse(line.split())
     assert arguments.run(arguments, set()) == 0
     out, err = capsys.readouterr()
@@ -78,14 +78,14 @@ def test_help(capsys, line, start, some):
         ("help doctor x", "unknown command 'x' of 'mrcore doctor': it has no subcommands"),
     ],
 )
-def test_help_about_what_is_not_there(line, said):
+def test_help_on_an_unknown_topic_is_a_usage_error(line, said):
     arguments = parse(line.split())
     with pytest.raises(UsageError) as caught:
         arguments.run(arguments, set())
     assert said in str(caught.value)
 
 
-def test_tokenizers():
+def test_an_unknown_tokenizer_gets_a_suggestion_or_the_choices():
     from mrcore.plan.key_checks import check_words
 
     with pytest.raises(UsageError, match=r"unknown tokenizer: unicod: did you mean 'unicode'\?"):
@@ -96,12 +96,12 @@ def test_tokenizers():
         check_words("words")
 
 
-def test_nearest():
+def test_did_you_mean_suggests_only_a_close_name():
     assert did_you_mean("Countt", ["Count", "Mean"]) == ": did you mean 'Count'?"
     assert did_you_mean("x", ["Count", "Mean"]) == did_you_mean("x", []) == ""
 
 
-def test_names_of_a_job_file(tmp_path, monkeypatch):
+def test_a_wrong_name_in_a_job_file_is_explained(tmp_path, monkeypatch):
     from mrcore.cli.jobs.run import load_job
 
     def load(name, source):

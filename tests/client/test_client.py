@@ -30,7 +30,7 @@ def client_of(service):
 
 
 @pytest.mark.slow
-def test_a_handle_is_that_of_a_job_here(service, tmp_path):
+def test_a_remote_job_handle_behaves_like_a_local_one(service, tmp_path):
     (tmp_path / "beside").mkdir()
     for name, text in {"job.py": LENGTHS, "beside/__init__.py": "", "beside/inner.py": "size = len\n"}.items():
         (tmp_path / name).write_text(text)
@@ -78,7 +78,7 @@ def test_a_key_may_be_any_text(service):
 
 
 @pytest.mark.slow
-def test_errors_have_the_classes_that_they_have_here(service, tmp_path):
+def test_remote_errors_have_the_same_classes_as_local_ones(service, tmp_path):
     client = client_of(service)
     (tmp_path / "held.py").write_bytes(HELD)
     (service.data / "fails").write_text("fail\n")
@@ -162,7 +162,7 @@ def test_the_commands_cancel_and_resume(service):
 
 
 @pytest.mark.slow
-def test_the_id_of_a_job_that_waits_at_ones_own_service_needs_no_url(start):
+def test_a_job_queued_at_the_local_service_is_cancelled_without_a_url(start):
     service = start("--running", "1")
     service.hold("first")
     identity = service.submit()

@@ -4,8 +4,8 @@ import contextlib
 from pathlib import Path
 
 import mrcore as mr
-from tests.sharing.ordered_streams import FINAL, append_events, events, timed
-from tests.sharing.sqlite_sink import SqliteSink, query
+from tests.support.ordered_streams import FINAL, append_events, events, timed
+from tests.support.sqlite_sink import SqliteSink, query
 
 PROGRAMS = {"windows": FINAL["tumbling"], "ties": FINAL["fan-out in a chain"]}
 PART_ROWS = 50

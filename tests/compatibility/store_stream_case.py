@@ -3,8 +3,8 @@
 import os
 
 import mrcore as mr
-from tests.sharing.failover_streams import Chain, Log, submit
 from tests.stores.folder_store import FolderStore
+from tests.support.failover_streams import Chain, Log, submit
 
 CLICKS = 150  # which close one window
 

@@ -82,7 +82,7 @@ def killed_starts(original, case):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "release"), thinned(KINDS_OF_PROGRAMS, RELEASES))
-def test_a_stream_goes_on_after_a_kill_at_each_write(release, name, tmp_path):
+def test_a_stream_resumes_after_a_kill_at_each_write(release, name, tmp_path):
     case = ALL_CASES[name]
     original = unpack(release, "streams", tmp_path, name)
     assert json.loads((original / "state/program.json").read_text())["program"]["type"] == KINDS_OF_PROGRAMS[name]
@@ -96,7 +96,7 @@ def test_a_stream_goes_on_after_a_kill_at_each_write(release, name, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("form", "release"), thinned(["pairs", "windows"], RELEASES))
-def test_a_view_goes_on_after_a_kill_at_each_write(release, form, tmp_path):
+def test_a_view_resumes_after_a_kill_at_each_write(release, form, tmp_path):
     case = view_case(form, None)
     original = unpack(release, "views", tmp_path, f"{form}-in-state")
     expected = json.loads((original / "expected.json").read_text())

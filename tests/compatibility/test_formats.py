@@ -112,7 +112,7 @@ def test_each_version_that_is_written_has_a_fixture(stored):
 
 
 @pytest.mark.parametrize("release", releases_with("counted_ones"))
-def test_counted_ones_are_read_as_single_values(release, tmp_path):
+def test_run_length_encoded_ones_are_read_as_single_values(release, tmp_path):
     unpack(release, "counted_ones", tmp_path)
     for name in ("plain", "indexed"):
         counts = Counter()

@@ -7,7 +7,7 @@ import pytest
 
 from tests.compatibility.archives import SAME_EVERYWHERE, cases_in, same_everywhere, unpack, write_input
 from tests.compatibility.partial_epoch_case import PART_ROWS, drain, stored_rows
-from tests.sharing.sqlite_sink import query
+from tests.support.sqlite_sink import query
 
 
 @pytest.mark.parametrize("workers", [1, pytest.param(3, marks=pytest.mark.slow)])

@@ -101,7 +101,7 @@ BAD_VALUE = {"error": "BadRecordError", "message": "not a value of type int: a.c
         ("", {"schema": "k int"}, BAD_VALUE, True),
     ],
 )
-def test_what_counts_as_a_difference(program, earlier, today, is_different):
+def test_the_comparison_of_plan_answers_flags_only_real_differences(program, earlier, today, is_different):
     assert bool(differences(program, {"error": None} | earlier, {"error": None} | today)) == is_different
 
 

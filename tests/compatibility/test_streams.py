@@ -16,7 +16,7 @@ from tests.compatibility import expression_cases, script_cases, store_stream_cas
 from tests.compatibility.archives import cases_in, releases_with, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import ALL_CASES as CASES
 from tests.compatibility.stream_cases import SECONDS, VIEWS, events, lines, start, view_case, written_rows
-from tests.sharing.failover_streams import expected_counts, found_counts
+from tests.support.failover_streams import expected_counts, found_counts
 
 
 def expected():
@@ -25,7 +25,7 @@ def expected():
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("streams"))
-def test_a_killed_stream_goes_on_from_its_snapshot_and_its_epochs(release, name, tmp_path):
+def test_a_killed_stream_resumes_from_its_snapshot_and_its_epochs(release, name, tmp_path):
     case = CASES[name]
     with same_everywhere(unpack(release, "streams", tmp_path, name)):
         assert StoredStream(b"state").snapshot.epoch > 0
@@ -59,7 +59,7 @@ WITH_FUNCTIONS = ("python-windows", "python-sessions", "pairs", "python-passing"
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("release", "name"), [case for case in cases_in("streams") if case[1] in WITH_FUNCTIONS])
-def test_a_killed_stream_with_functions_goes_on_with_more_workers(release, name, tmp_path, monkeypatch):
+def test_a_killed_stream_with_functions_resumes_with_more_workers(release, name, tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(Path(__file__).parents[2])  # where workers find the functions
     with same_everywhere(unpack(release, "streams", tmp_path, name)):
         stream_cases.append_part(2)
@@ -98,7 +98,7 @@ def test_a_stream_keeps_the_rules_that_it_began_with_through_a_snapshot_of_today
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("upgraded_streams"))
-def test_a_stream_goes_on_through_its_second_upgrade(release, name, tmp_path):
+def test_a_stream_resumes_through_its_second_upgrade(release, name, tmp_path):
     with same_everywhere(unpack(release, "upgraded_streams", tmp_path, name)):
         identity = json.loads(Path("state/program.json").read_text())
         assert identity["began"] < identity["version"]
@@ -107,7 +107,7 @@ def test_a_stream_goes_on_through_its_second_upgrade(release, name, tmp_path):
 
 
 @pytest.mark.parametrize(("release", "name"), cases_in("script_streams"))
-def test_the_stream_of_a_script_goes_on_with_its_enum_and_its_globals(release, name, tmp_path):
+def test_the_stream_of_a_script_resumes_with_its_enum_and_its_globals(release, name, tmp_path):
     folder = unpack(release, "script_streams", tmp_path, name)
     assert script_cases.run(folder, 2).returncode == 0
     points = Counter()
@@ -118,7 +118,7 @@ def test_the_stream_of_a_script_goes_on_with_its_enum_and_its_globals(release, n
 
 
 @pytest.mark.parametrize("release", releases_with("merged_stream"))
-def test_merged_epochs_are_read_once_and_their_stream_goes_on_with_its_dead_letters(release, tmp_path):
+def test_merged_epochs_are_read_once_and_their_stream_resumes_with_its_dead_letters(release, tmp_path):
     def written():
         return sorted(tuple(row.values()) for row in mr.read_csv("out").collect(mr.Inline()))
 
@@ -134,7 +134,7 @@ def test_merged_epochs_are_read_once_and_their_stream_goes_on_with_its_dead_lett
 
 
 @pytest.mark.parametrize("release", releases_with("stream_in_store"))
-def test_a_state_in_a_store_goes_on_with_its_offsets_and_its_sinks_cursor(release, tmp_path, monkeypatch):
+def test_a_state_in_a_store_resumes_with_its_offsets_and_its_sinks_cursor(release, tmp_path, monkeypatch):
     monkeypatch.setenv(STORES_VARIABLE, "")
     folder = unpack(release, "stream_in_store", tmp_path)
     assert store_stream_case.start(folder).drain().is_drained
@@ -152,7 +152,7 @@ def test_the_state_of_a_release_is_still_refused_to_another_program(release, tmp
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("release", "name"), cases_in("views"))
-def test_a_view_answers_and_its_stream_goes_on_and_a_batch_job_replaces_its_past(release, name, tmp_path):
+def test_a_view_answers_and_its_stream_resumes_and_a_batch_job_replaces_its_past(release, name, tmp_path):
     form, _, place = name.partition("-in-")
     with same_everywhere(unpack(release, "views", tmp_path, name)):
         if place == "folder":
@@ -181,7 +181,7 @@ def test_a_batch_job_fits_the_view_of_a_stream_whose_digest_an_upgrade_has_chang
 
 @pytest.mark.parametrize("in_python", [False, True])
 @pytest.mark.parametrize(("first", "later"), [("10", "NA"), ("NA", "10")])
-def test_a_stream_goes_on_with_its_types_although_others_are_inferred_now(in_python, first, later, tmp_path):
+def test_a_stream_resumes_with_its_types_although_others_are_inferred_now(in_python, first, later, tmp_path):
     def run(day, value):
         for old in tmp_path.glob("in/*"):
             old.unlink()

@@ -39,7 +39,7 @@ def matching(differences, pattern, fact):
     return {(key, what) for key, what in differences if what == fact and fnmatch.fnmatchcase(key, pattern)}
 
 
-def test_all_that_a_release_offered_is_still_there(differences):
+def test_the_public_api_of_each_release_still_exists(differences):
     allowed = set().union(*[matching(differences, *each) for each in ALLOWED])
     assert [one for one in differences if one not in allowed] == []
 

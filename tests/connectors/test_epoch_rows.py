@@ -80,7 +80,7 @@ def test_each_staged_form_gives_all_others(tmp_path, form, columns):
     assert sink.json_lines == (tmp_path / "out.jsonl").read_bytes()
 
 
-def test_json_lines_of_a_stream_keep_their_types_behind_a_function(tmp_path):
+def test_json_lines_of_a_stream_keep_their_types_after_a_function(tmp_path):
     pytest.importorskip("pyarrow")
     (tmp_path / "in").mkdir()
     (tmp_path / "in" / "a.jsonl").write_text('{"day": "2020-01-02"}\n')

@@ -45,7 +45,7 @@ def test_hosts_their_parents_and_urls_are_blocked(shell):
     }
 
 
-def test_lists_of_the_program_and_other_formats():
+def test_block_accepts_python_lists_and_nested_parquet_url_fields():
     docs = mr.read_warc(write_crawl("in", list("abcdefg")))
     many = [f"other{number}.example" for number in range(70_000)]
     assert docs.block(["site0.example", *many], ["site1.example/6"]).field("text").collect(INLINE) == list("bcde")
@@ -65,14 +65,14 @@ def test_lists_of_the_program_and_other_formats():
         ("--urls urls --url-field id", 3, "a URL that is no string"),
     ],
 )
-def test_errors_of_block(shell, words, status, said):
+def test_block_refuses_bad_input_and_leaves_no_output(shell, words, status, said):
     shell.write("urls", b"a.example\nhttps://a.example/b\n")
     shell.write("table", b"a.example/b\tadult\n")
     done = shell.run("block", *words.split(), write_corpus("in", ["a"] * 3, url=["a.example"] * 3), "-o", "out")
     assert done.failed(status, said) and not os.path.exists("out")
 
 
-def test_a_list_from_a_pipe(shell):
+def test_a_block_list_can_come_from_a_pipe(shell):
     write_corpus("in", ["a", "b"], files=1, url=["a.example", "b.example"])
     assert b"1 of 2" in shell.run("block", "--domains", "-", "in", "-o", "out", stdin_bytes=b"a.example\n").err
 

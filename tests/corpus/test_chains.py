@@ -91,7 +91,7 @@ def test_samples_and_part_files_do_not_depend_on_the_tasks_of_the_corpus_stage(d
     ]
 
 
-def test_text_is_counted_and_sorted_behind_a_corpus_step(documents):
+def test_text_is_counted_and_sorted_after_a_corpus_step(documents):
     Path("lines.txt").write_text("".join(row["text"] + "\n" for row in documents))
     unique = [row["text"].encode() for row in kept(documents)]
     lines = mr.read_text("lines.txt").dedup()

@@ -149,13 +149,13 @@ def test_labels_are_those_of_fasttext(here):
         ("--model in/0000.jsonl", 3, "it is not a fastText model"),
     ],
 )
-def test_errors(shell, model, words, status, said):
+def test_classify_refuses_bad_input_and_leaves_no_output(shell, model, words, status, said):
     shell.write("cut.bin", Path(model).read_bytes()[:-5])
     done = shell.run("classify", *words.split(), write_corpus("in", TEXTS), "-o", "out")
     assert done.failed(status, said) and not os.path.exists("out")
 
 
-def test_the_model_counts_by_its_content(shell, here, model):
+def test_a_model_is_identified_by_its_content(shell, here, model):
     shell.write("a.jsonl", lines_of([{"text": text} for text in TEXTS]))
     os.mkdir("elsewhere")
     shutil.copy(model, "elsewhere")
@@ -168,7 +168,7 @@ def test_the_model_counts_by_its_content(shell, here, model):
         docs.collect(INLINE)
 
 
-def test_a_name_on_the_hub(model, monkeypatch):
+def test_a_model_is_resolved_by_its_hub_name(model, monkeypatch):
     errors = pytest.importorskip("huggingface_hub.errors")
     files = {"README.md": "", "lid.ftz": model}
 

@@ -36,7 +36,7 @@ def test_chats_are_joined_without_roles(shell, file_of):
     assert texts_in("ids") == ["Hi\nHello", "Hi\nHello", "Hi"] and listed("ids")[0]["rule"] == "no_tokens"
 
 
-def test_other_forms_of_messages(shell):
+def test_multipart_and_from_value_chat_messages_are_read(shell):
     parts = [{"type": "text", "text": "Look"}, {"type": "image_url", "image_url": {"url": "a.png"}}]
     rows = [chat(parts, "A cat"), {"messages": [{"from": "human", "value": "Look"}, {"from": "gpt", "value": "A cat"}]}]
     mr.read_jsonl(shell.write("a.jsonl", lines_of(rows))).write_tokens(
@@ -65,7 +65,7 @@ def test_several_fields_are_joined(shell, file_of):
 
 @pytest.mark.parametrize("words", ["mask", "dedup --of lines", "quality --rules c4"])
 @pytest.mark.parametrize("field", ["messages", "a,b"])
-def test_steps_that_rewrite_refuse_them(shell, file_of, words, field):
+def test_rewriting_steps_refuse_chats_and_multiple_fields(shell, file_of, words, field):
     path = file_of([{**chat("Hi"), "a": "x", "b": "y"}])
     assert shell.run(*words.split(), "--field", field, path, "-o", "out").failed(2, "changes texts", "one column")
 

@@ -42,7 +42,7 @@ pytestmark = pytest.mark.usefixtures("here")
         ("quality --set min_wrods=3 a", 2, "min_words"),
     ],
 )
-def test_errors(shell, words, status, said):
+def test_corpus_commands_refuse_bad_input_and_change_no_files(shell, words, status, said):
     write_corpus("a", ["cat", "dog", "cat"]), write_corpus("b", ["owl"])
     files = {
         "empty.jsonl": b"",
@@ -79,12 +79,12 @@ def test_bad_records_are_skipped_once(shell, mark):
 
 
 @pytest.mark.parametrize("verb", ["dedup --near", "quality", "shuffle"])
-def test_an_empty_corpus(shell, verb):
+def test_an_empty_corpus_gives_an_empty_output(shell, verb):
     assert shell.run(*verb.split(), "-j", "1", "-o", "out", shell.write("part-00000.jsonl", b"")).status == 0
     assert contents("out")["part-00000.jsonl"] == b""
 
 
-def test_scripts_without_spaces():
+def test_near_dedup_works_in_scripts_without_spaces():
     chance = random.Random(1)
     texts = []
     for first, count in (0x4E00, 2000), (0x3041, 80), (0xE01, 45), (0xE99, 7), (0x1000, 33), (0x1780, 35):
@@ -120,7 +120,7 @@ def test_fields_of_examples_are_joined(shell):
     assert shell.run("decontaminate", "--against", "chat.jsonl", stdin_bytes=lines).out == done.out
 
 
-def test_too_little_disk(shell, small_disk):
+def test_a_lack_of_disk_space_is_an_error_and_leaves_no_files(shell, small_disk):
     write_corpus("in", [f"{at} " * 20 for at in range(30_000)])
     assert shell.run("dedup", "--near", "--tmp-limit", "1M", "-o", "out", "in").failed(5, "would take about 15MiB")
     for verb, said in ("shuffle", "not enough space"), ("dedup --near", "not enough space"), ("dedup", "no space"):
@@ -131,7 +131,7 @@ def test_too_little_disk(shell, small_disk):
 @pytest.mark.parametrize(
     "files", [pytest.param(150, marks=pytest.mark.slow), pytest.param(5000, marks=pytest.mark.soak)]
 )
-def test_many_files_with_few_descriptors(shell, files):
+def test_dedup_handles_many_files_with_few_descriptors(shell, files):
     write_corpus("in", near_copies(2 * files), files)
     done = shell.sh("mrcore dedup --near -o a in && ulimit -n 64 && mrcore dedup --near -j 2 --split file -o b in", 280)
     assert done.status == 0 and contents("a") == contents("b"), done.err
@@ -154,7 +154,7 @@ def in_budget(shell, *words):
 @pytest.mark.parametrize(
     "megabytes", [pytest.param(16, marks=pytest.mark.slow), pytest.param(100, marks=pytest.mark.soak)]
 )
-def test_giant_documents(shell, megabytes):
+def test_giant_documents_stay_within_the_memory_budget(shell, megabytes):
     giant = random.Random(1).randbytes(megabytes * 450_000).hex(" ", 4).replace("0 ", "\n")
     write_corpus("in", [giant, "word " * 1_000_000, giant]), write_corpus("evals", ["word " * 13])
     jobs = {
@@ -169,7 +169,7 @@ def test_giant_documents(shell, megabytes):
 
 
 @pytest.mark.soak
-def test_a_million_equal_documents_and_a_long_chain(shell):
+def test_dedup_of_a_million_copies_and_a_long_chain_stays_within_the_budget(shell):
     chain = [" ".join([f"w{at}" for at in range(start, start + 80)]) for start in range(100_000)]
     write_corpus("in", ["the same"] * 1_000_000 + chain)
     assert in_budget(shell, "dedup")["records_out"] == 100_001

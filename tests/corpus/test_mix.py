@@ -26,7 +26,7 @@ def tokenizer(here):
 
 
 @pytest.mark.parametrize("to", [[], ["--to", "megatron"]])
-def test_shares_and_epochs(shell, tokenizer, to):
+def test_a_mix_gives_each_source_its_share_of_tokens(shell, tokenizer, to):
     words = "mix", "web/=0.7", "code/=0.3", "--tokens", "3K", "--tokenizer", tokenizer, *to, "-o"
     assert shell.run(*words, "out", "-j", "0").status == shell.run(*words, "two", "--split", "1K").status == 0
     assert contents("out") == contents("two")
@@ -100,7 +100,7 @@ def test_each_text_is_tokenized_once(tokenizer, monkeypatch):
         ("web=1 a.parquet=1 --tokens 1K", 2, "convert them to one format"),
     ],
 )
-def test_errors(shell, tokenizer, words, status, said):
+def test_mix_refuses_bad_input_and_commits_no_output(shell, tokenizer, words, status, said):
     write_corpus("empty", [""], files=1)
     pq.write_table(pa.table({"text": CODE}), "a.parquet")
     assert shell.run("mix", *words.split(), "--tokenizer", tokenizer, "-o", "out").failed(status, said)

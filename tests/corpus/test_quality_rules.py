@@ -50,7 +50,7 @@ def reason(chosen, text):
         (rules("fineweb"), PROSE.replace(".", ""), ("punctuated_lines", 0.12, 0)),
     ],
 )
-def test_verdicts(chosen, text, expected):
+def test_quality_rules_give_the_expected_removal_reasons(chosen, text, expected):
     assert reason(chosen, text) == expected
 
 

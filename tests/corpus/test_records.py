@@ -173,7 +173,7 @@ def test_other_steps_may_precede_and_follow(shell):
         ([-2, float("-inf"), -1], 1, 2),
     ],
 )
-def test_keep_by_a_column(values, least, most):
+def test_dedup_keeps_the_document_with_the_minimum_or_maximum_of_a_column(values, least, most):
     docs = mr.read_jsonl(write_corpus("in", ["same"] * len(values), v=values))
     for keep, near, wanted in ("min:v", None, least), ("max:v", 0.8, most):
         assert [row["id"] for row in docs.dedup(keep=keep, near=near).write_like(keep[:3]).read()] == [wanted]

@@ -47,7 +47,7 @@ def test_readers_skip_reports_only_beside_data_of_their_output(unique, capsys):
     assert NOTE not in capsys.readouterr().err
 
 
-def test_a_directory_for_reports(shell, unique):
+def test_reports_can_go_to_a_separate_directory(shell, unique):
     words = "dedup", "in", "-o", "out", "--report", "why"
     assert b"see why/_removed.jsonl" in shell.run(*words).err
     assert sorted(contents("out")) == [".huggingface.yaml", "0000.jsonl", "_SUCCESS", "_manifest.json"]
@@ -100,7 +100,7 @@ unique.write_like("one.jsonl", report="mine://bucket/single", executor=inline)
 """
 
 
-def test_reports_in_a_store(shell, unique):
+def test_reports_can_be_written_to_an_object_store(shell, unique):
     os.mkdir("bucket")
     shutil.copy(folder_store.__file__, shell.folder)
     command = [sys.executable, "-P", "-c", IN_A_STORE]

@@ -85,7 +85,7 @@ def test_a_resumed_rewrite_reuses_only_the_texts_of_the_same_function(shell, end
     assert [row["text"] for row in rows_in("out")] == [text + ending for text in "abcdef"]
 
 
-def test_on_a_cluster(shell, tmp_path):
+def test_a_chain_of_corpus_steps_runs_on_a_cluster(shell, tmp_path):
     texts = near_copies(400)
     docs = mr.read_jsonl(write_corpus("in", texts))
     evals = write_corpus("evals", texts[::80])

@@ -67,7 +67,7 @@ def written_texts(form, folder):
 
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("count", [150, pytest.param(3000, marks=pytest.mark.slow)])
-def test_each_format_against_a_plain_loop(form, count):
+def test_rewrite_agrees_with_a_plain_loop_in_each_format(form, count):
     texts = random_texts(1, count, [piece for piece in PIECES if piece != "\n" or form != "text"])
     docs = corpus_of(form, texts).rewrite(varied)
     docs.write_like("out", executor=INLINE)
@@ -133,7 +133,7 @@ def test_shards_have_the_new_texts_and_the_old_places(here):
     assert "2. rewrite" in (here / "out/_report.html").read_text()
 
 
-def test_columns_arguments_and_nested_fields(shell):
+def test_rewrite_accepts_columns_arguments_and_nested_fields(shell):
     rows = [{"page": {"body": "a"}, "tags": [1]}, {"page": {"body": "b"}}]
     docs = mr.read_jsonl(shell.write("a.jsonl", lines_of(rows)))
     tagged = docs.rewrite("{}{}{}".format, ["\ud800"], field="page.body", columns="tags")
@@ -182,7 +182,7 @@ def write_pages(shell):
     return shell.write("a.warc", b"".join(records))
 
 
-def test_html_and_headers_of_pages(shell):
+def test_rewrite_can_read_the_html_and_headers_of_pages(shell):
     pages = mr.read_warc(write_pages(shell), html=True, headers=["Vary", "warc-type"])
     assert pages.select("Vary", "warc-type", "text").collect(INLINE) == [
         {"Vary": "a, b, c", "warc-type": "response", "text": "<p>Привет"},
@@ -197,7 +197,7 @@ def test_html_and_headers_of_pages(shell):
 
 
 @pytest.mark.slow
-def test_the_command_with_a_class(shell):
+def test_the_rewrite_command_accepts_a_class(shell):
     source = b"""
 class Joined:
     def __init__(self, separator):

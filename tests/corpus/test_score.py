@@ -79,7 +79,7 @@ def test_batches_are_the_same_for_any_tasks(shell, form):
 
 
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
-def test_dicts_and_arrays(shell, form):
+def test_a_model_may_return_dicts_and_arrays(shell, form):
     rows = [{"id": number, "text": text} for number, text in enumerate(["a", "bb", "", "a"])]
     pq.write_table(pa.Table.from_pylist(rows), "a.parquet")
     docs = mr.read_parquet("a.parquet") if form == "parquet" else mr.read_jsonl(shell.write("a.jsonl", lines_of(rows)))
@@ -159,14 +159,14 @@ def test_the_model_sees_each_kept_text_once(here):
         (lambda texts: 1 / 0, "ZeroDivisionError.*the batch of 3 texts"),
     ],
 )
-def test_a_model_that_returns_something_else(model, said):
+def test_an_invalid_model_result_is_a_user_code_error(model, said):
     docs = mr.read_jsonl(write_corpus("in", ["a", "b", "c"], files=1))
     with pytest.raises(mr.UserCodeError, match=f"(?s){said}"):
         docs.score(model, min=0).write_like("out", executor=INLINE)
     assert not os.path.exists("out/_SUCCESS")
 
 
-def test_what_makes_another_job(here):
+def test_only_changes_that_affect_scores_invalidate_a_complete_output(here):
     docs = mr.read_jsonl(write_corpus("in", ["a", "bb", "ccc"]))
     Path("weights").write_text("1")
 

@@ -47,7 +47,7 @@ def kept(tmp):
 
 
 @BOTH
-def test_the_first_job_makes_it_and_later_ones_read_it(tmp, tmp_path, words, executor):
+def test_the_first_job_fills_the_cache_and_later_jobs_read_it(tmp, tmp_path, words, executor):
     calls = tmp_path / "calls"
     lengths = words.map(noting(calls, len)).count().cache()
     assert lengths.collect(executor) == [(1, 510), (2, 90), (3, 400)]
@@ -89,14 +89,14 @@ def test_files_are_the_same_whichever_job_makes_them(tmp, tmp_path, words, execu
     assert cached.collect(executor) == plain.collect(executor) == list(outputs[1].read())
 
 
-def test_after_a_change_of_its_input_it_is_made_again(tmp, tmp_path, words):
+def test_a_cache_is_rebuilt_after_its_input_changes(tmp, tmp_path, words):
     counts = words.count().cache()
     assert counts.size(HERE) == 500
     (tmp_path / "in").write_bytes(b"a b a")
     assert counts.collect(HERE) == [(b"a", 2), (b"b", 1)]
 
 
-def test_without_room_for_it_the_job_succeeds_and_the_next_one_makes_it_again(tmp, words, monkeypatch):
+def test_a_job_succeeds_without_room_for_its_cache_and_the_next_job_rebuilds_it(tmp, words, monkeypatch):
     def full(path, target):
         raise mr.DiskFullError("no space left")
 
@@ -180,7 +180,7 @@ def test_rows_stay_rows(tmp, tmp_path, executor):
     assert (cached.size(executor), again.size(executor)) == (2, 1)
 
 
-def test_rows_that_a_function_fails_on_are_not_said_to_be_in_the_cache(tmp, tmp_path):
+def test_skipped_rows_are_not_reported_with_a_cache_location(tmp, tmp_path):
     """Nobody could find them there."""
 
     def fail(row):

@@ -61,7 +61,7 @@ def test_top_is_by_count_then_word(source, text, executor):
     assert mr.read_text(source).words().count().top(25).collect(executor) == best
 
 
-def test_tokenizer_lower_and_minimum(source, text):
+def test_word_counts_honour_tokenizer_lower_and_min_count(source, text):
     import reference
 
     expected = Counter(reference.tokenize(text, "ascii", True))
@@ -70,14 +70,14 @@ def test_tokenizer_lower_and_minimum(source, text):
 
 
 @pytest.mark.parametrize("form", [str, bytes, os.fspath, lambda path: path])
-def test_paths_of_every_kind(source, text, form):
+def test_read_text_accepts_every_kind_of_path(source, text, form):
     path = os.fsencode(source) if form is bytes else form(source)
     assert dict(mr.read_text(path).words().count().collect()) == Counter(text.split())
     assert dict(mr.read_text([path, path]).words().count().collect()) == Counter(text.split())
     assert dict(mr.read_text(iter([path])).words().count().collect()) == Counter(text.split())
 
 
-def test_no_paths_are_no_words():
+def test_an_empty_path_list_gives_no_words():
     assert mr.read_text([]).words().count().collect() == []
 
 
@@ -102,7 +102,7 @@ def test_a_single_file_is_sorted_as_a_whole(source, counted, tmp_path):
 
 
 @pytest.mark.parametrize("single", [False, True])
-def test_what_is_there_is_kept_unless_it_may_be_overwritten(source, tmp_path, single):
+def test_existing_output_is_kept_unless_overwrite_is_set(source, tmp_path, single):
     counts = mr.read_text(source).words().count()
     counts.write_tsv(tmp_path / "out", single=single)
     with pytest.raises(mr.OutputExistsError, match="overwrite=True"):
@@ -173,7 +173,7 @@ def test_ngrams_are_counted_as_words_are(source, text, executor):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("executor", EXECUTORS, ids=str)
-def test_distinct_keys_and_their_number(source, text, executor):
+def test_distinct_gives_the_keys_and_their_number(source, text, executor):
     words = mr.read_text(source).words().distinct()
     assert words.collect(executor) == sorted(set(text.split()))
     assert words.size(executor) == len(set(text.split()))

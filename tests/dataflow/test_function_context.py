@@ -75,7 +75,7 @@ def test_a_counter_is_apart_from_those_of_native_stages_and_outlasts_corpus_step
 
 
 @each("is_pulled", [False, True])
-def test_the_place_of_lines_rows_and_items(lines, tmp_path, is_pulled):
+def test_the_context_gives_the_input_position_of_lines_rows_and_items(lines, tmp_path, is_pulled):
     def place(element):
         return mr.context().input.file, mr.context().input.offset
 

@@ -99,7 +99,7 @@ def test_a_group_that_is_passed_on_after_next_is_refused_and_the_remedy_works():
 
 
 @pytest.mark.parametrize("head", [lambda values: [next(values)], lambda values: list(islice(values, 1))])
-def test_an_iterator_around_a_group_goes_on_in_the_next_function(head):
+def test_an_iterator_around_a_group_continues_in_the_next_function(head):
     chains = PAIRS.group_by_key().map_values(lambda values: itertools.chain(head(values), values))
     assert chains.map_values(list).collect(INLINE) == WHOLE
 
@@ -125,7 +125,7 @@ def in_chunks_after_their_first(values):
 
 
 @pytest.mark.parametrize("read", [after_next, after_next_of_an_iterator, in_chunks, in_chunks_after_their_first])
-def test_one_function_reads_on_where_it_has_stopped(read):
+def test_a_function_continues_reading_a_group_where_it_stopped(read):
     assert reduced(read) == WHOLE
 
 

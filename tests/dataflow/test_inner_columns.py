@@ -17,7 +17,7 @@ def counts(rows, name):
     return [(row[name], row["c"]) for row in rows.group_by(name).agg(c=mr.count()).collect(HERE)]
 
 
-def test_behind_a_union(rows):
+def test_nested_columns_are_readable_after_a_union(rows):
     both = rows.union(rows)
     assert both.select("u.n").collect(HERE) == [{"u.n": "a"}, {"u.n": "b"}] * 2
     assert counts(both.union(rows).where(mr.col("u.n") > "a"), "u.n") == [("b", 3)]
@@ -25,14 +25,14 @@ def test_behind_a_union(rows):
     assert both.join(rows, on="u.n").size(HERE) == 4
 
 
-def test_of_two_types_in_a_union_they_may_be_anything(rows, tmp_path):
+def test_a_nested_column_of_two_types_in_a_union_keeps_both(rows, tmp_path):
     (tmp_path / "b.jsonl").write_text('{"k": 3, "u": {"n": 5}}\n')
     both = rows.union(mr.read_jsonl(tmp_path / "b.jsonl"))
     assert [row["u.n"] for row in both.select("u.n").collect(HERE)] == ["a", "b", 5]
     assert counts(both, "u.n") == [(5, 1), ("a", 1), ("b", 1)]
 
 
-def test_behind_a_join_by_the_new_names(rows):
+def test_nested_columns_are_readable_by_their_new_names_after_a_join(rows):
     later = rows.with_columns(k=mr.col("k") + 1)
     joined = rows.join(later, on="k", how="left")
     assert joined.select(a=mr.col("u.n"), b=mr.col("u_right.n")).collect(HERE) == [

@@ -161,7 +161,7 @@ def test_key_ranges_divide_a_partition_between_groups(tmp_path):
         ({"map_batches": lambda self, data, offsets: ()}, r"directly after read_text\(\)"),
     ],
 )
-def test_attributes_that_make_no_sense(case):
+def test_invalid_job_attributes_are_refused(case):
     with pytest.raises(mr.UsageError, match=case[1]):
         mr.from_items([]).map_reduce(job_of(**case[0]))
 

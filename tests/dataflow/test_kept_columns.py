@@ -61,7 +61,7 @@ def test_each_output_is_as_without_the_function(pages, tmp_path, function):
         lambda rows: rows.map_batches(FUNCTIONS["same"]),
     ],
 )
-def test_later_steps_take_them_apart(pages, tmp_path, step):
+def test_later_steps_can_read_inside_columns_kept_by_a_function(pages, tmp_path, step):
     mapped = step(pages.filter(col("id") > 0).map_batches(FUNCTIONS["filter"]))
     assert output_of(mapped, tmp_path / "mapped.jsonl") == output_of(step(pages), tmp_path / "plain.jsonl")
 
@@ -69,7 +69,7 @@ def test_later_steps_take_them_apart(pages, tmp_path, step):
 @pytest.mark.parametrize(
     "before", [lambda rows: rows, lambda rows: rows.filter(col("id") > 0), lambda rows: rows.sort("id")]
 )
-def test_values_that_json_does_not_have(tmp_path, before):
+def test_kept_columns_preserve_values_that_json_cannot_represent(tmp_path, before):
     inside = {"at": datetime(2026, 1, 1, tzinfo=UTC), "day": date(2026, 1, 2), "raw": b"\xff", "sum": Decimal("1.50")}
     table = pa.table(
         {
@@ -112,7 +112,7 @@ def test_a_stated_schema_decides(pages):
     assert (first["meta"], json.loads(first["lines"])) == (PAGES[0]["meta"], [1, 2])
 
 
-def test_a_stream_keeps_them(pages, tmp_path):
+def test_a_stream_keeps_nested_columns_through_map_batches(pages, tmp_path):
     mapped = mr.read_jsonl(tmp_path / "pages.jsonl", follow=True).map_batches(FUNCTIONS["same"])
     sink = mapped.write_jsonl(tmp_path / "out", run=False)
     mr.submit([sink], state=tmp_path / "state", executor=HERE, sync="none").drain()

@@ -13,9 +13,9 @@ import pytest
 
 import mrcore as mr
 from mrcore.views.keys import PairKeys
-from tests.sharing.committed_tasks import committed_tasks
-from tests.sharing.log_source import wait_for
-from tests.sharing.random_keys import NOON, VALUES, ZONES, none_last, random_key, random_type
+from tests.support.committed_tasks import committed_tasks
+from tests.support.log_source import wait_for
+from tests.support.random_keys import NOON, VALUES, ZONES, none_last, random_key, random_type
 
 INLINE = mr.Inline()
 BY_FILE = {"split": "file", "executor": INLINE}

@@ -42,7 +42,7 @@ CASES = {
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", some(CASES, 0, 2, 5, 7, 9, rest="slow"))
-def test_stages_that_read_rows_of_others(tmp_path, monkeypatch, sides, case):
+def test_both_tiers_agree_on_rows_passed_between_stages(tmp_path, monkeypatch, sides, case):
     found = []
     plans = []
     for way in ("native", "functions"):
@@ -72,7 +72,7 @@ def test_a_key_that_no_column_has_is_not_lost_between_two_joins(tmp_path):
     assert found[-1] == json.loads(late)
 
 
-def test_a_value_that_csv_lacks_between_stages(tmp_path):
+def test_booleans_keep_their_type_between_stages(tmp_path):
     (tmp_path / "rows.jsonl").write_text('{"k":1,"b":true}\n{"k":2,"b":false}\n{"k":3,"b":null}\n')
     rows = mr.read_jsonl(tmp_path / "rows.jsonl").group_by("k").agg(b=mr.first("b"))
     assert rows.sort_by("b").collect(mr.Inline()) == [{"k": 3, "b": None}, {"k": 2, "b": False}, {"k": 1, "b": True}]

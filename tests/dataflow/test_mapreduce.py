@@ -73,7 +73,7 @@ def test_an_aggregate_alone_gives_keys_and_results(source, executor):
 
 
 @pytest.mark.parametrize("executor", EXECUTORS, ids=repr)
-def test_behind_an_aggregate_a_reducer_gets_its_result_as_the_only_value(source, executor):
+def test_after_an_aggregate_a_reducer_gets_its_result_as_the_only_value(source, executor):
     assert list(mr.run(Doubled, source, executor=executor).read()) == [(b"a", [4]), (b"b", [2]), (b"c", [2])]
 
 
@@ -143,7 +143,7 @@ def test_output_is_not_replaced_unless_it_is_asked_for(source, tmp_path):
         (type("Bad", (Words,), {"encoding": 5}), "not a text encoding: 5"),
     ],
 )
-def test_what_is_no_job_is_refused_before_anything_is_read(job, said):
+def test_an_object_that_is_not_a_job_is_refused_before_input_is_read(job, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.run(job, "/missing")
 
@@ -157,7 +157,7 @@ def test_a_setup_that_would_not_run_is_refused(source):
         mr.run(Yields, source, executor=mr.Inline())
 
 
-def test_arguments_that_make_no_sense_together(source):
+def test_conflicting_run_arguments_are_refused(source):
     with pytest.raises(mr.UsageError, match="single=True requires an output"):
         mr.run(Words, source, single=True)
 

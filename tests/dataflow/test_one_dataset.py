@@ -46,7 +46,7 @@ def is_short(pair):
     return len(pair[0]) == 2
 
 
-def test_steps_stand_behind_counts_and_words_behind_functions(source, words):
+def test_functions_can_follow_counts_and_words_can_follow_functions(source, words):
     turned = words.count().filter(is_short).map(lambda pair: (pair[1], pair[0]))
     assert turned.reduce_by_key(max).collect(HERE) == [(1, b"\xc3\xa9"), (2, b"to"), (3, b"be")]
     upper = mr.read_text(source).map(bytes.upper)
@@ -57,7 +57,7 @@ def test_steps_stand_behind_counts_and_words_behind_functions(source, words):
 
 
 @pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
-def test_top_is_of_numbers_or_of_counts(words, executor):
+def test_top_ranks_numeric_pairs_or_counts_other_elements(words, executor):
     assert words.top(2).collect(executor) == words.count().top(2).collect(executor) == [(b"be", 3), (b"to", 2)]
     assert words.count().filter(lambda pair: pair[1] < 3).top(1).collect(executor) == [(b"to", 2)]
     assert words.map(len).top(1).collect(executor) == [(2, 7)]
@@ -67,7 +67,7 @@ def test_top_is_of_numbers_or_of_counts(words, executor):
         words.key_by(len).reduce_by_key(mr.First()).top(1).collect(executor)
 
 
-def test_an_index_goes_on(words, source):
+def test_steps_can_follow_an_index(words, source):
     files = words.index(counts=True).filter(lambda pair: pair[1][0][1] > 1)
     assert files.collect(HERE) == [(b"be", [(os.fsencode(source), 3)]), (b"to", [(os.fsencode(source), 2)])]
     with pytest.raises(mr.UsageError, match=r"index\(\) must directly follow read_text"):
@@ -147,7 +147,7 @@ def test_a_dataset_is_no_collection(words, wrong):
         wrong(words)
 
 
-def test_it_shows_itself_in_one_line(words):
+def test_the_repr_of_a_dataset_is_one_line(words):
     assert repr(words.count(min_count=2).top(3)).endswith("in').words().count(min_count=2).top(3)>")
     long = mr.from_items([1])
     for _ in range(5000):
@@ -156,13 +156,13 @@ def test_it_shows_itself_in_one_line(words):
     assert long == long and len({long, long.map(abs)}) == 2
 
 
-def test_a_job_is_called_by_its_steps(words, tmp_path):
+def test_a_job_is_named_after_its_steps(words, tmp_path):
     words.count().filter(is_short).write_tsv(tmp_path / "out", executor=HERE)
     with open(tmp_path / "out" / "_manifest.json") as file:
         assert json.load(file)["job"]["name"] == "read_text.words.count.filter"
 
 
-def test_a_chain_that_is_done_is_known_again(words, tmp_path):
+def test_resume_recognizes_a_completed_chain(words, tmp_path):
     for chain in (words.count(), words.count().filter(is_short), words.index()):
         runs = [chain.write_tsv(tmp_path / "out", executor=HERE, resume=bool(n), overwrite=not n) for n in (0, 1)]
         assert [result.was_complete for result in runs] == [False, True]
@@ -181,7 +181,7 @@ def test_a_chain_that_is_done_is_known_again(words, tmp_path):
         (lambda words: words.distinct(approx=True).map(len), r"call size\(\)"),
     ],
 )
-def test_a_step_that_cannot_be_is_refused_when_it_is_named(words, step, said):
+def test_an_invalid_step_is_refused_at_the_call(words, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(words)
 
@@ -206,7 +206,7 @@ def test_explain_says_for_what_a_resumed_job_compares_files(words):
     assert "resume" not in words.map(len).filter(is_short).explain(HERE)
 
 
-def test_an_end_that_writes_explains_its_own_plan(tmp_path):
+def test_a_writing_sink_explains_its_own_plan(tmp_path):
     (tmp_path / "a.csv").write_text("a\n2\n1\n")
     rows = mr.read_csv(tmp_path / "a.csv").sort_by("a")
     shown = rows.write_csv(tmp_path / "b", run=False).explain(HERE)
@@ -247,7 +247,7 @@ def _given(end, result):
 
 @pytest.mark.slow
 @given(plan=plans(), files=texts)
-def test_what_runs_is_what_the_plan_says(plan, files):
+def test_execution_matches_the_explained_plan(plan, files):
     with tempfile.TemporaryDirectory() as folder, pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
         for name, text in files.items():

@@ -19,7 +19,7 @@ def fail(*anything):
     raise AssertionError("it was called")
 
 
-def test_nothing_is_called_before_an_end(pairs):
+def test_no_function_is_called_before_an_action(pairs):
     chain = pairs.map(fail).filter(fail).flat_map(fail).key_by(fail).reduce_by_key(fail).group_by_key()
     assert "stage" in chain.explain()
 
@@ -51,7 +51,7 @@ def test_partitions_are_by_a_function_or_by_hash(pairs):
     assert sorted(pairs.partition_by(2).collect(mr.Inline())) == sorted(PAIRS)
 
 
-def test_batches_are_of_text_and_come_first(tmp_path):
+def test_text_batches_must_directly_follow_the_reader(tmp_path):
     (tmp_path / "in").write_bytes(b"x yy\nz\n")
     text = mr.read_text(tmp_path / "in")
 
@@ -66,19 +66,19 @@ def test_batches_are_of_text_and_come_first(tmp_path):
 
 
 @each("count", [0, 1, 2, 3, 4])
-def test_take_gives_the_first(pairs, count):
+def test_take_gives_the_first_elements(pairs, count):
     assert pairs.take(count, mr.Inline()) == PAIRS[:count]
     assert pairs.group_by_key().take(count, mr.Inline()) == [("a", [2]), ("b", [1, 3])][:count]
 
 
 @each("count", [-1, "3", 1.0, None, True])
-def test_take_of_what_is_no_number_is_refused(pairs, count):
+def test_take_refuses_a_count_that_is_not_a_number(pairs, count):
     with pytest.raises(mr.UsageError, match="at least 0"):
         pairs.take(count, mr.Inline())
 
 
 @each("made", [mr.Sum, mr.Aggregate, 5, "sum"])
-def test_what_is_no_aggregate_is_refused_at_once(pairs, made):
+def test_an_invalid_aggregate_is_refused_at_once(pairs, made):
     with pytest.raises(mr.UsageError):
         pairs.reduce_by_key(made)
 

@@ -53,12 +53,12 @@ def test_several_groups_are_refused_before_anything_is_read(tmp_path):
 
 
 @pytest.mark.parametrize("tokenizer", ["lines", "nope", b"ascii", None, "regex:("])
-def test_what_is_no_tokenizer_is_refused_where_it_is_named(tmp_path, tokenizer):
+def test_an_invalid_tokenizer_is_refused_at_the_call(tmp_path, tokenizer):
     with pytest.raises(mr.UsageError):
         mr.read_text(tmp_path).words(tokenizer=tokenizer)
 
 
 @pytest.mark.parametrize("n", [0, 65, "2", 1.0, None, True])
-def test_sizes_of_ngrams_that_are_none_are_refused_where_they_are_named(tmp_path, n):
+def test_invalid_ngram_sizes_are_refused_at_the_call(tmp_path, n):
     with pytest.raises(mr.UsageError, match="n-grams out of range"):
         mr.read_text(tmp_path).ngrams(n)

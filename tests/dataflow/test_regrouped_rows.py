@@ -42,7 +42,7 @@ CASES = {
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("case", CASES)
-def test_groups_of_rows_that_functions_made(tmp_path, monkeypatch, sides, case):
+def test_both_tiers_agree_on_groups_of_rows_made_by_functions(tmp_path, monkeypatch, sides, case):
     found = []
     grouped = []
     for way in ("native", "functions"):
@@ -58,7 +58,7 @@ def test_groups_of_rows_that_functions_made(tmp_path, monkeypatch, sides, case):
     assert (tmp_path / "native.jsonl").read_bytes() == (tmp_path / "functions.jsonl").read_bytes()
 
 
-def test_two_ends_of_a_join(tmp_path, sides):
+def test_one_join_feeds_a_grouping_sink_and_a_row_sink(tmp_path, sides):
     """One groups its rows, and the other has them."""
     joined = sides[0].join(sides[1].select("k", c=mr.col("u.c")), on="k")
     groups = joined.group_by("c").agg(n=mr.count())

@@ -41,7 +41,7 @@ def rows(request, tmp_path_factory):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("steps", STEPS)
-def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
+def test_row_steps_before_a_function_run_natively(rows, steps, monkeypatch):
     def refuse(*_):
         raise AssertionError("a function took a step that native code takes")
 
@@ -57,7 +57,7 @@ def test_functions_get_what_native_code_leaves(rows, steps, monkeypatch):
     assert repr(chain.collect(HERE)) == repr(found)
 
 
-def test_an_error_behind_these_steps_names_the_row(rows, monkeypatch):
+def test_an_error_after_native_steps_names_the_row(rows, monkeypatch):
     """By its place in the file, as if functions had taken all steps."""
 
     def fail(row):
@@ -135,7 +135,7 @@ def test_a_table_has_no_key_that_is_seen_late(tmp_path):
     assert (found.column_names, found["k"].to_pylist()) == (["k", "t"], list(range(2799, 3000)))
 
 
-def test_only_the_number_of_rows_is_wanted(rows):
+def test_size_counts_rows_without_python_objects(rows):
     few = rows.where(col("k") < 2)
     groups = rows.group_by("k").agg(n=mr.count())
     found = [one.size(HERE) for one in (rows, rows.union(few), rows.join(groups, on="k"), groups, few.sort_by("v"))]
@@ -196,7 +196,7 @@ def sides(tmp_path_factory):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
-def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
+def test_a_filter_after_a_join_may_be_pushed_before_it(sides, how):
     joined = sides[0].join(sides[1], on="k", how=how)
     early = 0
     everything = joined.collect(HERE)
@@ -211,7 +211,7 @@ def test_a_condition_behind_a_join_may_stand_before_it(sides, how):
     assert early == EARLY[how]
 
 
-def test_a_condition_stays_behind_rows_that_others_read_too(sides):
+def test_a_filter_is_not_pushed_into_rows_with_other_readers(sides):
     """They are made once, whatever several ends want of them."""
     groups = sides[0].group_by("k").agg(n=mr.count())
     chain = groups.where(col("k") > 1).join(groups.where(col("k") > 2), on="k", suffix="_too")
@@ -219,7 +219,7 @@ def test_a_condition_stays_behind_rows_that_others_read_too(sides):
     assert placed.count("GroupBy") == 1
 
 
-def test_a_condition_on_the_key_of_groups_may_stand_before_them(sides):
+def test_a_filter_on_a_group_key_may_be_pushed_before_the_grouping(sides):
     groups = sides[0].group_by("k", "t").agg(n=mr.count(), a=mr.sum("a")).sort_by("n", "k", "t")
     everything = groups.collect(HERE)
     chain = groups.where((col("k") > 1) & (col("n") > 5) & (col("t") == "x"))

@@ -69,7 +69,7 @@ MIXES = {
 @pytest.mark.sampled(4)
 @BOTH
 @pytest.mark.parametrize("mix", MIXES)
-def test_each_gives_what_it_gives_alone(tmp_path, words, executor, mix):
+def test_each_sink_gives_the_same_result_as_when_run_alone(tmp_path, words, executor, mix):
     ends = MIXES[mix](words.count(), words)
     alone = [end(tmp_path / f"alone-{number}", executor=executor) for number, end in enumerate(ends)]
     sinks = [end(tmp_path / f"one-{number}", run=False) for number, end in enumerate(ends)]
@@ -93,7 +93,7 @@ def test_a_text_is_read_once_and_a_function_called_once(tmp_path, words):
     assert results.outputs == (*results[0].outputs, *results[3].outputs)
 
 
-def test_a_function_is_called_once_for_all_ends_but_for_part_files_and_a_result_in_order(tmp_path, words):
+def test_sinks_share_function_calls_except_part_files_and_ordered_results(tmp_path, words):
     def noted(pair):
         with open(tmp_path / "calls", "a") as file:
             file.write("x")
@@ -140,7 +140,7 @@ class Stopped(Exception):
 
 
 @BOTH
-def test_where_the_last_place_fails_nothing_of_the_others_stands(tmp_path, words, executor, monkeypatch):
+def test_a_failed_last_commit_rolls_back_the_other_outputs(tmp_path, words, executor, monkeypatch):
     commit = DirectorySink.commit
     done = []
 
@@ -181,7 +181,7 @@ def test_a_job_that_fails_leaves_the_outputs_that_it_was_to_replace(tmp_path, wo
     assert sorted(os.listdir(tmp_path)) == ["in", "old", "old.tsv"]
 
 
-def test_what_is_complete_stays_and_only_results_for_the_caller_are_made_again(tmp_path, words):
+def test_resume_keeps_complete_outputs_and_recomputes_collected_results(tmp_path, words):
     ends = [words.count().write_tsv(tmp_path / "all", resume=True, run=False), words.count().top(2).collect(run=False)]
     ends += [words.map(len).count().collect(run=False)]
     ends += [words.distinct().write_text(tmp_path / "one", single=True, overwrite=True, run=False)]
@@ -211,7 +211,7 @@ print([result.was_complete for result in mr.run(ends, executor=mr.Local(2))])
 
 
 @pytest.mark.slow
-def test_a_job_that_died_between_two_places_is_gone_on_with(tmp_path, words):
+def test_a_job_killed_between_two_output_commits_resumes(tmp_path, words):
     """The second place stands on another file system, if there is one."""
     with_room = "/dev/shm" if os.access("/dev/shm", os.W_OK) else str(tmp_path)
     other = Path(with_room) / f"mrcore-test-{os.getpid()}"
@@ -263,7 +263,7 @@ def test_a_refused_resumption_leaves_the_work_for_the_next_one(tmp_path, words):
 
 
 @pytest.mark.slow
-def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
+def test_a_resumed_job_recomputes_an_edited_sink(tmp_path, words):
     begun, edited = ([sys.executable, "-P", "-c", EDITED.format(what=what)] for what in ("word[:1]", "word[-1:]"))
     assert subprocess.run([*begun, "die"], cwd=tmp_path).returncode == 9
     assert subprocess.run(edited, cwd=tmp_path, stdout=subprocess.PIPE, check=True).stdout == b"9000\n"
@@ -291,21 +291,21 @@ def test_a_resumed_job_makes_the_end_that_was_edited_again(tmp_path, words):
         (lambda words: [words.size(HERE, run=False)], "pass them to mr.run"),
     ],
 )
-def test_ends_that_cannot_be_one_job(words, ends, said, tmp_path, monkeypatch):
+def test_incompatible_sinks_are_refused(words, ends, said, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     with pytest.raises((mr.UsageError, mr.OutputExistsError), match=said):
         mr.run(ends(words), executor=HERE)
     assert os.listdir(tmp_path) == ["in"]
 
 
-def test_other_arguments_belong_to_each_end(words):
+def test_other_arguments_belong_to_each_sink(words):
     with pytest.raises(mr.UsageError, match="pass other options to each sink"):
         mr.run([words.size(run=False)], reducers=3)
     with pytest.raises(mr.UsageError, match="job has no inputs"):
         mr.run(mr.MapReduce)
 
 
-def test_a_handle_gives_a_result_for_each_end(words):
+def test_a_handle_gives_a_result_for_each_sink(words):
     sinks = [words.size(run=False), words.distinct().size(run=False)]
     handle = mr.submit(sinks, executor=HERE)
     assert [result.number for result in handle.wait()] == [9_000, 3_000]

@@ -94,6 +94,6 @@ def test_a_pipe_is_sorted_and_cached():
         (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
     ],
 )
-def test_what_cannot_be_sorted_is_refused_at_once(path, make, said):
+def test_unsortable_input_is_refused_at_once(path, make, said):
     with pytest.raises(UsageError, match=said):
         make(path)

@@ -20,6 +20,6 @@ def test_skip_bad_belongs_to_the_executor(days, tmp_path, method):
 
 
 @pytest.mark.parametrize(("name", "value"), [("epoch", "1s"), ("state", "state")])
-def test_another_option_is_named(days, tmp_path, name, value):
+def test_a_stream_only_option_is_refused_by_name(days, tmp_path, name, value):
     with pytest.raises(mr.UsageError, match=f"{name}= is only for streams: read with follow=True, or remove {name}="):
         days.write_csv(tmp_path / "out", **{name: value})

@@ -40,7 +40,7 @@ def source(tmp_path):
 
 
 @pytest.mark.parametrize("executor", [mr.Inline(), mr.Local(2)], ids=["inline", "workers"])
-def test_a_handle_tells_of_its_job(source, tmp_path, executor):
+def test_a_handle_reports_the_state_of_its_job(source, tmp_path, executor):
     handle = mr.submit(Words, source, tmp_path / "out", executor=executor, reducers=2)
     story = list(handle.events())
     result = handle.wait()
@@ -117,7 +117,7 @@ BESIDE = "mr.submit(Job, 'in', executor=mr.Local(2), split=2)\n    handle.wait()
 
 @pytest.mark.slow
 @pytest.mark.parametrize("waits", ["handle.wait()", "list(handle.events())", BESIDE], ids=["wait", "events", "beside"])
-def test_who_interrupts_a_waiting_caller_interrupts_the_job(tmp_path, waits):
+def test_interrupting_a_waiting_caller_interrupts_the_job(tmp_path, waits):
     """All processes are gone in 2 s, and the job can be gone on with."""
     (tmp_path / "in").write_bytes(b"a\nb\nc\n")
     (tmp_path / "hold").touch()
@@ -195,7 +195,7 @@ def test_a_job_that_does_not_fit_waits_for_another_to_end(memory):
     assert story == [6 * GIB]
 
 
-def test_what_waits_can_be_called_off(memory):
+def test_a_queued_job_can_be_cancelled(memory):
     def stop():
         raise mr.JobCancelledError("cancelled")
 

@@ -66,7 +66,7 @@ def test_a_union_has_the_elements_of_its_branches_one_after_the_other(words, exe
         (lambda words: words.iterate(lambda it: it, -1), "rounds must be .* got -1"),
     ],
 )
-def test_what_makes_no_dataset_is_refused(words, step, said):
+def test_a_step_with_invalid_arguments_is_refused(words, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(words)
 
@@ -93,7 +93,7 @@ def ranked(links, rounds):
 
 
 @BOTH
-def test_what_is_the_same_in_every_round_is_made_once(calls, executor):
+def test_a_loop_invariant_dataset_is_computed_once(calls, executor):
     web = [(f"p{n % 7}", f"p{n * n % 11}") for n in range(40)]
     links = mr.from_items(web).map(noting(calls, tuple))
     found = ranked(links, 4).reduce_by_key(mr.Sum()).collect(executor)
@@ -110,7 +110,7 @@ def values_of(dataset):
 
 
 @BOTH
-def test_only_what_is_the_same_is_shuffled_once(executor):
+def test_only_identical_branches_share_a_shuffle(executor):
     ints = mr.from_items([("a", 1)])
     floats = mr.from_items([("a", 1.0)])
     more = mr.from_items([("a", 2), ("b", 0)])
@@ -134,7 +134,7 @@ def test_an_order_in_the_middle_is_that_of_keys_however_many_parts(executor, mon
 # ---- what is kept -----------------------------------------------------------------------------------
 
 
-def test_a_job_that_is_gone_on_with_does_not_make_a_checkpoint_again(calls, tmp_path):
+def test_a_resumed_job_does_not_recompute_a_checkpoint(calls, tmp_path):
     first = tmp_path / "first"
     caller = os.getpid()
     first.touch()

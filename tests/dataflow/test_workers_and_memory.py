@@ -44,7 +44,7 @@ def rows(tmp_path, monkeypatch):
         *[f"rows.write_{form}('out', **limits)" for form in ("text", "tsv", "csv", "jsonl", "parquet", "ipc", "like")],
     ],
 )
-def test_the_job_gets_both(rows, monkeypatch, call):
+def test_the_job_gets_the_workers_and_memory_arguments(rows, monkeypatch, call):
     def start(graph, options, *more):
         raise Started(options.workers, options.memory)
 
@@ -54,14 +54,14 @@ def test_the_job_gets_both(rows, monkeypatch, call):
     assert started.value.args == (0, 200 << 20)
 
 
-def test_every_sink_takes_both():
+def test_every_sink_takes_workers_and_memory():
     for name in dir(mr.Dataset):
         if name.startswith(("write_", "sink_")):
             assert {"workers", "memory"} <= set(inspect.signature(getattr(mr.Dataset, name)).parameters), name
 
 
 @pytest.mark.parametrize("workers", [0, pytest.param(2, marks=pytest.mark.slow)])
-def test_only_no_workers_run_in_this_process(rows, workers):
+def test_a_job_runs_in_process_only_with_zero_workers(rows, workers):
     assert (os.getpid() in rows.map(lambda row: os.getpid()).collect(workers=workers)) == (workers == 0)
 
 

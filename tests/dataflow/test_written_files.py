@@ -204,7 +204,7 @@ def test_the_method_wins_over_the_name_and_run_follows_it():
 
 
 @pytest.mark.parametrize("name", ["out.csv/", "there.csv.gz", "out.arrow", "v1.2"])
-def test_what_was_a_directory_stays_one(name, capsys):
+def test_a_directory_output_stays_a_directory_despite_its_extension(name, capsys):
     os.mkdir("there.csv.gz")
     (part,) = rows().write_csv(name, **HERE).outputs
     assert part == os.path.join(name, "part-00000") and content(part) == CSV
@@ -290,7 +290,7 @@ def test_each_end_of_a_stream_has_its_own_escaping_and_compression():
     assert mr.read_csv("exact").collect(**HERE) == [{"=k": "=a", "v": -1}]
 
 
-def test_a_stream_does_not_go_on_with_other_escaping():
+def test_a_stream_does_not_resume_with_other_escaping():
     found = mr.read_csv("in.csv", follow=True)
     mr.submit([found.write_csv("out", run=False)], state="state").drain()
     with pytest.raises(UsageError, match="with escaped formulas"):

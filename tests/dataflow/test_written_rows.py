@@ -95,7 +95,7 @@ def test_native_code_merges_large_sorted_rows_into_one_file(tmp_path, monkeypatc
     assert len(merged) == 1
 
 
-def test_a_key_that_no_step_looks_at_is_no_hindrance(tmp_path, odd, batches):
+def test_an_unused_key_does_not_prevent_native_writing(tmp_path, odd, batches):
     (text,) = written(mr.read_jsonl(odd).select("k"), "write_csv", tmp_path / "out")
     assert text == b"k\n" + b"".join(b"%d\n" % number for number in range(5000))
     assert False not in batches

@@ -47,7 +47,7 @@ def way(tmp_path):
     assert not [name for name in os.listdir(tmp_path / "here") if ".part" in name]
 
 
-def test_all_that_was_wanted_comes_and_everybody_is_told_once(way):
+def test_all_requested_blobs_arrive_and_each_caller_is_notified_once(way):
     names = [way.want(data) for data in (*BLOBS, *BLOBS)]
     way.answer()
     assert way.told == {name: [None, None] for name in names}
@@ -58,7 +58,7 @@ def test_all_that_was_wanted_comes_and_everybody_is_told_once(way):
     assert not way.asked, "it is there"
 
 
-def test_a_blob_that_somebody_else_has_brought_meanwhile_stays_there(way):
+def test_a_blob_stored_concurrently_by_another_source_is_kept(way):
     large = way.want(BLOBS[3])
     small = way.want(BLOBS[1])
     way.here.put(small, BLOBS[1])  # by the driver of another job, which needs it from now on
@@ -67,7 +67,7 @@ def test_a_blob_that_somebody_else_has_brought_meanwhile_stays_there(way):
     assert not way.asked
 
 
-def test_it_goes_on_where_the_connection_broke(way):
+def test_a_transfer_resumes_where_the_connection_broke(way):
     name = way.want(BLOBS[3])
     way.answer(2)
     late = piece_of(way.there, way.asked[0])

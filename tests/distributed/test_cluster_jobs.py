@@ -134,7 +134,7 @@ def test_a_single_output_that_a_single_reader_cannot_reach_is_made_again(
 
 
 @pytest.mark.slow
-def test_what_a_lost_output_was_made_of_is_there_even_if_the_driver_has_removed_it(cluster, tmp_path):
+def test_inputs_of_a_lost_output_are_available_after_the_driver_removed_them(cluster, tmp_path):
     work = Work(tmp_path / "job")
     with cluster.executor(work.folder) as executor:
         runs = tuple([result.output for _, result in executor.run(Step("map", work.map_specs(2), stays=True))])
@@ -182,7 +182,7 @@ def test_a_worker_removes_folders_of_jobs_that_have_no_outputs(cluster, tmp_path
     assert answer.get(timeout=20) == (True, False)
 
 
-def test_a_worker_with_a_copy_of_a_directory_is_told_so_and_does_not_disturb_the_other_one(cluster, tmp_path):
+def test_a_worker_with_a_copied_directory_is_refused_and_the_original_is_unharmed(cluster, tmp_path):
     (tmp_path / "machine-2").mkdir()
     shutil.copy(tmp_path / "machine-0/lock", tmp_path / "machine-2")
     wait_for(lambda: len(cluster.server.ends) == 2)
@@ -195,7 +195,7 @@ def test_a_worker_with_a_copy_of_a_directory_is_told_so_and_does_not_disturb_the
     assert not any("stopping all attempts" in note for note in cluster.notes)
 
 
-def test_a_worker_that_nobody_can_fetch_from_is_told_so_and_gets_no_task(cluster, tmp_path):
+def test_an_unreachable_worker_is_notified_and_gets_no_task(cluster, tmp_path):
     closed = f"127.0.0.1:{reserved_port()}"
     wait_for(lambda: cluster.server.coordinator.scheduler.slots("") == 2)
     apart = cluster.start_worker(2, closed)

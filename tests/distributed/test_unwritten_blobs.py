@@ -5,7 +5,7 @@ from mrcore.storage.inputs.blobs import BlobStore, data_of_unwritten, name_of_by
 from mrcore.wire.blob_messages import BlobPiece
 
 
-def test_it_stays_in_memory_until_its_job_ends(tmp_path):
+def test_an_unwritten_blob_stays_in_memory_until_its_job_ends(tmp_path):
     blob = unwritten_blob(b"a password")
     name = name_of_bytes(blob)
     stores = []

@@ -31,7 +31,7 @@ def clock(ahead_ns):
 
 
 @pytest.mark.slow
-def test_workers_and_drivers_with_wrong_clocks_are_named_and_heard(cluster, shell):
+def test_workers_and_drivers_with_wrong_clocks_are_reported_but_accepted(cluster, shell):
     for name, ahead_ns in (("fast", HOUR_NS), ("good", 0), ("slow", -HOUR_NS)):
         worker = RawPeer(cluster, Role.WORKER, name, clock(ahead_ns))
         worker.say(wire.Register(name, 0, 1, 1 << 20, "host", ()))

@@ -55,12 +55,12 @@ def of_mrcore(task):
     return answer(cell(task, 0), mr.read_parquet, dataset, mr=mr, col=mr.col)
 
 
-def test_there_are_forty():
+def test_the_page_has_forty_examples():
     assert len(LINES) == 40
 
 
 @pytest.mark.parametrize("task", LINES)
-def test_mrcore_has_an_answer_and_polars_the_same(task, folder):
+def test_mrcore_and_polars_give_the_same_answer_to_each_example(task, folder):
     found = of_mrcore(task)
     assert found
     if "★" not in LINES[task]:
@@ -84,7 +84,7 @@ def test_mrcore_has_an_answer_and_polars_the_same(task, folder):
         ("df.select(mr.lit(1))", {"literal": [1] * 4}, {"literal": [1]}),
     ],
 )
-def test_what_differs_from_polars(code, in_mrcore, in_polars):
+def test_the_documented_differences_from_polars_hold(code, in_mrcore, in_polars):
     def result(library):
         df = library.from_dict({"k": ["a", "b", "c", "d"], "v": [None, 1, 2, None]})
         return eval(code, {"df": df, "other": library.from_dict({"j": ["b"]}), "mr": library, "col": library.col})

@@ -63,7 +63,7 @@ class Host(Reader):
 
 
 @pytest.mark.slow
-def test_the_commands_of_the_page(tmp_path):
+def test_the_commands_of_the_machines_page_run(tmp_path):
     host = Host(tmp_path)
     elsewhere = "ssh|/etc/mrcore|sbatch|spark-submit"
     ours = [block.text for block in blocks(PAGE) if block.language and not re.search(elsewhere, block.text)]
@@ -79,7 +79,7 @@ def test_the_commands_of_the_page(tmp_path):
 
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda unit: unit.name)
-def test_units_for_systemd(tmp_path, unit):
+def test_the_systemd_units_are_valid(tmp_path, unit):
     text = unit.read_text()
     program, *words = re.search("^ExecStart=(.*)", text, re.MULTILINE)[1].split()
     build_parser().parse_args(words)  # raises for an option that the verb does not have

@@ -26,7 +26,7 @@ def test_each_name_for_contributors_is_in_its_file():
     assert [(name, path) for name, path in places if not re.search(rf"\b{name}\b", (ROOT / path).read_text())] == []
 
 
-def test_contributors_are_told_of_each_target_of_make():
+def test_each_make_target_is_documented_for_contributors():
     targets = re.findall(r"^(\w+):", (ROOT / "Makefile").read_text(), re.MULTILINE)
     assert set(re.findall(r"`make (\w+)`", prose("CONTRIBUTING.md"))) == set(targets)
 

@@ -214,7 +214,7 @@ def how_of(page: str, block: Block) -> How:
 
 
 @pytest.mark.parametrize("page", [page if page in start.PAGES else pytest.param(page, marks=SLOW) for page in PAGES])
-def test_a_page_as_it_is_printed(tmp_path, page):
+def test_the_examples_of_each_page_run_as_printed(tmp_path, page):
     reader = Reader(tmp_path)
     printed = ""
     used = set()
@@ -233,7 +233,7 @@ def test_a_page_as_it_is_printed(tmp_path, page):
     assert os.listdir(tmp_path / "tmp") == []
 
 
-def test_another_answer_of_others_is_found(tmp_path):
+def test_a_differing_answer_of_another_engine_is_detected(tmp_path):
     pytest.importorskip("duckdb")
     reader = Reader(tmp_path)
     reader.answer = "a    b\nint  string\n1    x\n2    y\n"
@@ -260,7 +260,7 @@ INPUTS = {
 
 
 @pytest.mark.slow
-def test_the_commands_at_the_head_of_each_example(tmp_path):
+def test_the_commands_in_the_header_of_each_example_run(tmp_path):
     reader = Reader(tmp_path)
     for name, text in INPUTS.items():
         (reader.here / name).write_text(text)

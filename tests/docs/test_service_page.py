@@ -15,7 +15,7 @@ USUAL = "http://127.0.0.1:7463"
 
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("curl"), reason="curl is not installed")
-def test_the_page_as_it_is_printed(tmp_path):
+def test_the_examples_of_the_service_page_run_as_printed(tmp_path):
     reader = Reader(tmp_path)
     (first, *others) = blocks("docs/operations/service.md")
     printed = ""

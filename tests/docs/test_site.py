@@ -155,7 +155,7 @@ def test_the_first_hit_answers_the_question(page, site_url):
 
 
 @pytest.mark.parametrize("question", ["how do I?", "zzyzzx", "<zzimg zzsrc=((("])
-def test_a_question_without_an_answer_is_told_so(page, site_url, question):
+def test_a_search_without_hits_shows_a_message(page, site_url, question):
     page.goto(site_url)
     assert ask(page, question) == []
     assert page.locator(".search-results").inner_text().strip() == "Nothing was found. Try other words."

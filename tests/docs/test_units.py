@@ -64,7 +64,7 @@ class TracedCluster(Cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("log", ["raft", pytest.param("pbft", marks=pytest.mark.soak)])
-def test_coordinators_and_a_worker(tmp_path, log):
+def test_coordinators_and_workers_use_only_system_calls_their_units_allow(tmp_path, log):
     (tmp_path / "text").write_text("a b a\n")
     with TracedCluster(tmp_path, log) as cluster:
         assert cluster.run("top 1 text --executor cluster").stdout == "a\t2\n"
@@ -73,7 +73,7 @@ def test_coordinators_and_a_worker(tmp_path, log):
 
 
 @pytest.mark.slow
-def test_the_service(tmp_path):
+def test_the_service_uses_only_system_calls_its_unit_allows(tmp_path):
     prefix = traced("serve", tmp_path)
     again = f"import os, sys\nos.execvp('strace', [*{prefix!r}, sys.executable, '-P', '-m', 'mrcore', *sys.argv[1:]])"
     service = RunningService(tmp_path, code=again)

@@ -7,7 +7,7 @@ import signal
 import time
 from collections import Counter
 
-from tests.sharing.committed_tasks import committed_tasks
+from tests.support.committed_tasks import committed_tasks
 
 FILES = 5
 REDUCERS = 3

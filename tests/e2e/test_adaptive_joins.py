@@ -76,7 +76,7 @@ def written(rows, monkeypatch, limits, name, **how):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("case", "form"), thinned(CASES, ["csv", "parquet"]))
-def test_all_strategies_give_the_same(tables, monkeypatch, case, form):
+def test_all_join_strategies_give_the_same_rows(tables, monkeypatch, case, form):
     sales, customers = tables
     if form == "parquet":
         sales.write_parquet("sales", executor=mr.Inline())
@@ -121,7 +121,7 @@ def test_workers_map_the_tables_of_a_chain(tables, monkeypatch):
     ],
     ids=["rows", "ties", "first", "outer", "ints with floats"],
 )
-def test_joins_that_need_a_shuffle(tables, rows):
+def test_joins_that_need_a_shuffle_are_not_broadcast(tables, rows):
     sales, customers = tables
     assert "broadcast" not in rows(sales, customers.where(mr.col("paid") < 60)).explain()
 

@@ -40,7 +40,7 @@ def field(value):
     return "" if value is None else repr(value)
 
 
-def test_the_same_bytes_however_it_runs(shell, table):
+def test_aggregate_output_is_identical_in_every_execution_mode(shell, table):
     text, rows = table
     shell.write("x.csv", text)
     found = [shell.run("aggregate", *WHAT, *way, "x.csv") for way in WAYS]
@@ -138,12 +138,12 @@ def test_a_faulty_row_ends_the_job_or_is_left_out(shell, way):
         (("--by", "k", "--agg", "sum:v", "--type", "v"), 2, "--type v: write COLUMN=TYPE"),
     ],
 )
-def test_refusals(shell, arguments, status, message):
+def test_invalid_aggregate_arguments_are_refused(shell, arguments, status, message):
     shell.write("x.csv", b"k,v\n1,2\n")
     shell.run("aggregate", *arguments, "x.csv").failed(status, message)
 
 
-def test_other_forms_of_files(shell):
+def test_aggregate_reads_other_dialects_and_files_without_rows(shell):
     shell.write("x.tsv", b"1\t2,5\n1\tNA\n")
     done = shell.run(
         "aggregate",
@@ -174,7 +174,7 @@ def test_a_sum_that_leaves_int64_is_refused(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("encoding", some(["cp1252", "utf-16", "utf-16-le", "utf-8-sig"], 0, 1))
-def test_other_encodings(shell, encoding):
+def test_aggregate_reads_other_encodings_at_any_split(shell, encoding):
     """Tasks read the text as UTF-8, so line ends and quotes are found in it, wherever it is cut."""
     text = "k,v\n" + "".join(f'"é{number % 3}\n",{number}\n' for number in range(5000))
     shell.write("x.csv", text.encode(encoding))
@@ -188,7 +188,7 @@ def test_other_encodings(shell, encoding):
     assert shell.run(*what, "x.csv").failed(3, "x.csv, row 5001")
 
 
-def test_what_is_in_another_encoding_is_told(shell):
+def test_input_in_an_undeclared_encoding_is_reported(shell):
     what = ("aggregate", "--by", "k", "--agg", "count", "x.csv")
     shell.write("x.csv", "k\né\n".encode("utf-16-be"))
     assert shell.run(*what).failed(3, "text in UTF-16: x.csv: add --encoding utf-16-be")
@@ -246,7 +246,7 @@ def test_rows_that_python_made_are_written_with_their_header(shell, monkeypatch)
     assert native.out.startswith((shell.folder / "o.csv").read_bytes())
 
 
-def test_columns_without_values_at_first(shell):
+def test_an_initially_empty_column_is_inferred_from_a_file_but_not_a_pipe(shell):
     shell.write("x.csv", b"k,v\n" + b"1,\n" * 400_000 + b"1,9\n1,10\n")
     assert shell.run("aggregate", "--by", "k", "--agg", "max:v", "x.csv").out == b"k,max_v\n1,10\n"
     refused = shell.run("aggregate", "--by", "k", "--agg", "max:v", stdin_bytes=(shell.folder / "x.csv").read_bytes())
@@ -256,7 +256,7 @@ def test_columns_without_values_at_first(shell):
     assert shell.run("aggregate", "--by", "k", "--agg", "sum:v", "empty.csv").out == b"k,sum_v\n"
 
 
-def test_lists_of_texts_are_no_str(monkeypatch):
+def test_header_and_nulls_refuse_a_bare_str(monkeypatch):
     for wrong in ({"nulls": "NA"}, {"header": "ab"}):
         with pytest.raises(mr.UsageError, match="header and nulls must be lists of str"):
             mr.read_csv("x.csv", **wrong)

@@ -80,7 +80,7 @@ def test_rows_and_groups_are_those_of_pyarrow(shell, monkeypatch, how, is_mapped
 
 
 @pytest.mark.slow
-def test_the_command_knows_them_by_name_and_by_content(shell, monkeypatch):
+def test_the_command_detects_arrow_files_by_name_and_by_content(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     table = pa.table({"k": [1, 2, 1], "v": [0.5, 1.5, None]})
     feather.write_feather(table, "x.feather")

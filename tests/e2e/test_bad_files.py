@@ -45,7 +45,7 @@ def write(path, rows: list[dict]) -> None:
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", ["csv", "jsonl", "parquet", "arrow"])
-def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kind):
+def test_empty_files_and_files_with_other_columns_are_handled(shell, monkeypatch, kind):
     monkeypatch.chdir(shell.folder)
     write(shell.folder / f"empty.{kind}", [])
     write(shell.folder / f"full.{kind}", TABLE.to_pylist())
@@ -67,7 +67,7 @@ def test_files_without_rows_and_files_with_other_columns(shell, monkeypatch, kin
 
 
 @pytest.mark.slow
-def test_ten_thousand_members_and_what_is_behind_them(shell):
+def test_many_gzip_members_are_read_and_trailing_garbage_is_an_error(shell):
     text = b"".join([gzip.compress(b"k,v\n"), *[gzip.compress(b"%d,1\n" % (number % 3)) for number in range(10_000)]])
     shell.write("x.csv.gz", text)
     assert shell.run(*WHAT, "x.csv.gz").out == b"k,sum_v\n0,3334\n1,3333\n2,3333\n"
@@ -77,7 +77,7 @@ def test_ten_thousand_members_and_what_is_behind_them(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ["csv", "jsonl"])
-def test_a_line_of_100_mb(shell, kind):
+def test_a_100_mb_line_is_read_only_with_enough_memory(shell, kind):
     start, end = {"csv": (b"k,t\n1,a\n2,", b"\n1,b\n"), "jsonl": (b'{"k":1}\n{"k":2,"t":"', b'"}\n{"k":1}\n')}[kind]
     shell.write(f"x.{kind}", start + b"x" * 100_000_000 + end)
     what = ("aggregate", "--by", "k", "--agg", "count", "-j", "0", f"x.{kind}")
@@ -107,7 +107,7 @@ def test_damaged_pages_are_found(shell, turns):
 
 
 @pytest.mark.slow
-def test_parquet_of_later_versions(shell):
+def test_newer_parquet_encodings_are_read_and_encryption_is_refused(shell):
     how = {"version": "2.6", "data_page_version": "2.0", "use_dictionary": False, "compression": "brotli"}
     encodings = {"k": "DELTA_BINARY_PACKED", "v": "BYTE_STREAM_SPLIT"}
     pq.write_table(TABLE, shell.folder / "x.parquet", column_encoding=encodings, **how)
@@ -118,7 +118,7 @@ def test_parquet_of_later_versions(shell):
 
 
 @pytest.mark.slow
-def test_a_row_group_of_many_times_the_share(shell, watch):
+def test_a_row_group_larger_than_the_memory_budget_is_read(shell, watch):
     """It has 160 MB of values, which are read page by page."""
     count = 10_000_000
     table = pa.table({"k": np.arange(count) % 7, "v": np.arange(count, dtype="f8")})
@@ -130,7 +130,7 @@ def test_a_row_group_of_many_times_the_share(shell, watch):
 
 
 @pytest.mark.slow
-def test_a_row_group_of_long_texts(shell, watch):
+def test_a_row_group_of_long_texts_stays_within_the_memory_budget(shell, watch):
     """It has 400 texts of 1 MB. As many rows in a batch as usual would be all of them."""
     table = pa.table({"k": [n % 7 for n in range(400)], "t": [f"{n} " + "x" * 1_000_000 for n in range(400)]})
     how = {"use_dictionary": False, "compression": "zstd", "write_batch_size": 4}

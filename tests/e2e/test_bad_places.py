@@ -108,7 +108,7 @@ class TestPermissions:
         assert os.listdir(shell.folder / "ro") == []
 
 
-def test_a_file_that_shrinks_before_its_task_begins(shell, text):
+def test_a_file_that_shrinks_before_its_task_starts_is_an_error(shell, text):
     shell.write("x", text * 10)
     os.mkfifo(shell.folder / "fifo")
     with shell.start("wordcount", "-j", "0", "fifo", "x", "-o", "out") as process:
@@ -147,7 +147,7 @@ def maps(pid):
 @pytest.mark.slow
 @pytest.mark.parametrize("memory", [96 << 20, 128 << 20])
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_no_memory_is_a_budget_error(shell, workers, memory):
+def test_running_out_of_memory_is_a_budget_error(shell, workers, memory):
     """A limit on addresses: one word of 64 MiB does not fit, nor its copy.
 
     glibc may reserve 64 MiB of addresses for each thread that allocates. Here it does not, so the same call fails

@@ -26,7 +26,7 @@ def tables(tmp_path, monkeypatch):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", ["inner", "left", "semi", "anti"])
-def test_groups_are_the_same(tables, how, monkeypatch):
+def test_a_broadcast_join_gives_the_groups_of_a_shuffle_join(tables, how, monkeypatch):
     sales, countries, products = tables
 
     def grouped():
@@ -78,7 +78,7 @@ def test_an_int_that_leaves_its_range_is_an_error(tables):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", ["extracted", "cached", "limited", "best", "extracted behind", "batches"])
-def test_functions_make_rows_before_and_behind(tables, kind, monkeypatch):
+def test_a_broadcast_join_works_before_and_after_functions(tables, kind, monkeypatch):
     sales, countries, _ = tables
     lines = mr.read_text("sales.csv").extract(r"(?P<country>\w+),(?P<product>\d+),(?P<amount>.*)")
     rows = {

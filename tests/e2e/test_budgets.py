@@ -304,7 +304,7 @@ class TestDescriptors:
         ),
     ],
 )
-def test_many_small_files(shell, count):
+def test_many_small_files_are_indexed_within_the_budget(shell, count):
     (shell.folder / "many").mkdir()
     for index in range(count):
         shell.write(f"many/{index:06d}", b"all w%d\nw%d" % (index % 7, index % 11))
@@ -320,7 +320,7 @@ def test_many_small_files(shell, count):
 
 
 @pytest.mark.slow
-def test_files_of_which_their_list_alone_is_too_much(shell):
+def test_a_file_list_beyond_the_budget_is_refused_with_the_memory_needed(shell):
     (shell.folder / "many").mkdir()
     for index in range(3000):
         shell.write(f"many/{index}", b"")

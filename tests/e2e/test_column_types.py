@@ -70,7 +70,7 @@ def test_groups_are_those_of_functions(sales, by):
 
 
 @pytest.mark.slow
-def test_sorted_and_joined(sales):
+def test_typed_columns_are_sorted_and_joined_in_each_format(sales):
     for name, read in sources().items():
         made = read.sort_by("day", "price", descending=[True, False])
         wanted = sorted(sales, key=lambda row: (row["price"] is not None, row["price"]))
@@ -87,7 +87,7 @@ def test_sorted_and_joined(sales):
 
 
 @pytest.mark.slow
-def test_by_the_parts_of_times(sales):
+def test_rows_are_grouped_by_date_parts(sales):
     day = mr.col("day")
     made = mr.read_csv("sales.csv", types=TYPES).where((day >= datetime.date(2025, 12, 30)) & (day < "2026-01-02"))
     found = made.group_by("paid", year=day.year(), month=day.month()).agg(n=mr.count()).collect(mr.Inline())
@@ -110,7 +110,7 @@ def test_a_value_of_another_type_is_named(sales):
 
 
 @pytest.mark.slow
-def test_bytes_in_expressions(sales):
+def test_expressions_work_on_binary_columns(sales):
     raw = mr.col("raw")
     for name, read in sources().items():
         some = read.where((raw > b"\0") & (raw != "é") & ~raw.is_in([b""])).select(
@@ -127,7 +127,7 @@ def test_bytes_in_expressions(sales):
 
 
 @pytest.mark.slow
-def test_where_bytes_have_no_place(sales):
+def test_unsupported_uses_of_binary_columns_are_refused(sales):
     read = mr.read_csv("sales.csv", types=TYPES)
     Path("in/k=a").mkdir(parents=True)
     Path("in/k=a/x.csv").write_text("v\n1\n")

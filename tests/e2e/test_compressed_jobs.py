@@ -41,7 +41,7 @@ def files(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("way", "name"), thinned(WAYS, JOBS))
-def test_the_answer_is_that_of_the_text(shell, files, name, way):
+def test_compressed_input_gives_the_result_of_plain_text(shell, files, name, way):
     wanted = shell.run(*JOBS[name], "-j", "0", name)
     for packed in ("gz", "bgz", "zst"):
         found = shell.run(*JOBS[name], *way, f"{name}.{packed}")
@@ -70,7 +70,7 @@ def test_a_killed_job_is_resumed(shell, files):
     assert (shell.folder / "out" / "part-00000").read_bytes() == shell.run(*JOBS["x.csv"], "-R", "1", "x.csv").out
 
 
-def test_a_text_that_is_larger_than_the_disk_budget(shell):
+def test_decompressed_text_may_exceed_the_disk_budget(shell):
     text = random.Random(1).randbytes(5_000_000).hex(" ").encode()
     shell.write("x.gz", gzip.compress(text, 1))
     done = shell.run("wordcount", "-j", "1", "--split", "1MiB", "--tmp-limit", "12MiB", "x.gz")
@@ -83,7 +83,7 @@ def test_a_text_that_is_larger_than_the_disk_budget(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", some(map(list, WAYS), 0, 3))
-def test_rows_from_a_pipe(shell, files, way):
+def test_plain_and_compressed_rows_are_read_from_a_pipe(shell, files, way):
     """The planner looks at its first MiB. A text of 400 KB is all there, and one of 2 MB is not."""
     for name in ("x.csv", "x.jsonl"):
         head, _, body = files[name].partition("\n")
@@ -101,7 +101,7 @@ def test_rows_from_a_pipe(shell, files, way):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", [WAYS[0], WAYS[2]])
-def test_a_last_row_without_a_line_end(shell, way):
+def test_a_last_row_without_a_newline_is_read(shell, way):
     """Nothing may stand behind the text in a file of ours that a reader takes for more of it."""
     json_lines = '{"k": "b", "v": 1}\n{"k": "b", "v": "x"}'
     for form, text, out in (("csv", "k,v\na,x\nb,y", b"b,1"), ("jsonl", json_lines, b"b,2")):

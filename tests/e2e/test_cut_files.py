@@ -15,7 +15,7 @@ REASON = "truncated gzip data"
 
 @pytest.mark.parametrize("rest", [b"", b'{"n"', b'77,"x\ny'])
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
-def test_rows_before_the_cut_count_and_what_is_behind_is_listed(tmp_path, form, rest):
+def test_rows_before_a_truncation_are_read_and_the_rest_is_listed_as_skipped(tmp_path, form, rest):
     rows = [b'{"n": %d}\n' % one if form == "jsonl" else b"%d,x\n" % one for one in range(1000)]
     text = (b"n,s\n" if form == "csv" else b"") + b"".join(rows)
     if form == "jsonl":
@@ -33,7 +33,7 @@ def test_rows_before_the_cut_count_and_what_is_behind_is_listed(tmp_path, form, 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("form", ["csv", "jsonl"])
-def test_pieces_of_a_file_and_several_files_say_it_once_each(shell, form):
+def test_a_truncation_is_reported_once_per_file(shell, form):
     row = "%d,%d\n" if form == "csv" else '{"n":%d,"v":%d}\n'
     text = (
         ("n,v\n" if form == "csv" else "") + "".join([row % (one % 3, one * one % 99991) for one in range(40_000)])
@@ -74,14 +74,14 @@ def test_a_file_that_ends_in_its_first_line_is_left_out_too(tmp_path):
                 read(tmp_path / "a.gz")
 
 
-def test_bytes_behind_the_end_are_no_cut(tmp_path):
+def test_trailing_bytes_are_not_a_truncation(tmp_path):
     for more in (b"g", b"garbage", b"garbage" * 9):
         (tmp_path / "a.gz").write_bytes(gzip.compress(b"k\n1\n") + more)
         with pytest.raises(mr.InputError, match=r"trailing bytes after gzip data: .*a\.gz.*: remove them"):
             mr.read_csv(tmp_path / "a.gz", schema="k int").collect(mr.Local(0, skip_bad=1))
 
 
-def test_the_first_rows_need_no_end(shell):
+def test_the_first_rows_of_a_truncated_file_can_be_read(shell):
     shell.write("a.csv.gz", gzip.compress(b"n\n" + b"".join([b"%d\n" % one for one in range(100_000)]))[:-50])
     done = shell.run("head", "-n", "2", "a.csv.gz")
     assert (done.status, done.out, done.err) == (0, b"n\n0\n1\n", b"")

@@ -61,7 +61,7 @@ def test_a_batch_that_makes_much_text_is_computed_in_parts(tmp_path: Path, reser
     assert 0 < reserved() <= 64 * MIB
 
 
-def test_a_filter_inside_a_parquet_scan(tmp_path: Path, reserved: Any) -> None:
+def test_a_filter_inside_a_parquet_scan_stays_within_the_budget(tmp_path: Path, reserved: Any) -> None:
     pa = pytest.importorskip("pyarrow")
     parquet = pytest.importorskip("pyarrow.parquet")
     parquet.write_table(pa.Table.from_pylist(ROWS), tmp_path / "in.parquet", use_dictionary=False)

@@ -59,7 +59,7 @@ def test_each_tier_computes_the_same(rows, name):
     assert sum(row["n"] for row in wanted) == len(STEPS[name](mr.read_jsonl("x.jsonl")).collect(mr.Inline()))
 
 
-def test_a_program_by_hand_agrees(rows):
+def test_expressions_agree_with_a_handwritten_program(rows):
     large = mr.read_jsonl("x.jsonl").where((a > 3) & ~b.is_null())
     found = large.with_columns(c=b * a).group_by("a").agg(c=mr.sum("c"))
     wanted = {}
@@ -69,7 +69,7 @@ def test_a_program_by_hand_agrees(rows):
     assert found.collect() == [{"a": key, "c": math.fsum(values)} for key, values in sorted(wanted.items())]
 
 
-def test_groups_of_rows_chosen_by_other_columns(tmp_path):
+def test_grouped_rows_can_be_filtered_by_other_columns(tmp_path):
     (tmp_path / "x.csv").write_text("x,k,y,v\n" + "".join(f"{n % 3},{n % 2},{n % 5},{n}\n" for n in range(60)))
     read = mr.read_csv(tmp_path / "x.csv")
     found = read.where(mr.col("x") == 1).where(mr.col("y") < 3).group_by("k").agg(n=mr.count(), v=mr.sum("v"))
@@ -78,7 +78,7 @@ def test_groups_of_rows_chosen_by_other_columns(tmp_path):
     assert found.collect(mr.Inline()) == wanted
 
 
-def test_what_cannot_be_converted(rows):
+def test_invalid_casts_and_conversions_are_refused(rows):
     read = mr.read_jsonl("x.jsonl")
     for make, said in (
         (lambda: a.round(1.5), "round(1.5): use an integer from -22 to 22"),
@@ -96,7 +96,7 @@ def test_what_cannot_be_converted(rows):
     assert read.select(x=s.cast(int), y=s.cast(str)).take(1) == [{"x": None, "y": rows[0]["s"]}]
 
 
-def test_rows_keep_what_they_have(rows):
+def test_row_steps_keep_untouched_columns(rows):
     read = mr.read_jsonl("x.jsonl")
     assert read.where(a == 1).collect() == [row for row in rows if row["a"] == 1]
     assert read.where(lambda row: row["a"] == 1).take(2) == [row for row in rows if row["a"] == 1][:2]
@@ -120,7 +120,7 @@ def test_rows_keep_what_they_have(rows):
         (lambda rows: rows.where("a"), "where.. needs an expression, .* got 'a'"),
     ],
 )
-def test_what_makes_no_sense_is_refused_at_once(rows, step, said):
+def test_invalid_expressions_are_refused_at_once(rows, step, said):
     with pytest.raises(mr.UsageError, match=said):
         step(mr.read_jsonl("x.jsonl"))
 
@@ -132,7 +132,7 @@ def test_an_int_that_leaves_its_range_ends_the_job(rows):
             dataset.collect(mr.Inline())
 
 
-def test_parts_of_times_that_are_text(tmp_path):
+def test_time_parts_are_extracted_from_text_columns(tmp_path):
     """Dates in CSV and JSON are text, unless their type is stated."""
     (tmp_path / "x.csv").write_text("at,n\n2026-01-31T12:30:00+01:00,1\n1999-12-31,2\nsoon,3\n,4\n")
     read = mr.read_csv(tmp_path / "x.csv")
@@ -144,7 +144,7 @@ def test_parts_of_times_that_are_text(tmp_path):
     assert groups == [{"y": None, "n": 2}, {"y": 1999, "n": 1}, {"y": 2026, "n": 1}]
 
 
-def test_times_in_rows_whose_types_nobody_knows(tmp_path):
+def test_time_expressions_work_on_untyped_rows(tmp_path):
     """Behind a function, the values say what an operation means."""
     (tmp_path / "x.csv").write_text("day,at\n2026-01-31,2026-01-31\n1999-12-31,1999-12-31T12:00:00\n")
     read = mr.read_csv(tmp_path / "x.csv", types={"day": "date", "at": "timestamp"})

@@ -115,7 +115,7 @@ def test_a_record_that_kills_each_time_is_named(shell, death):
 
 
 @pytest.mark.slow
-def test_a_function_that_takes_memory_without_end(shell):
+def test_a_function_that_allocates_endlessly_fails_at_its_memory_limit(shell):
     """What a task says it needs bounds what its process may take: it is an error of its own, not of the machine's."""
     write_job(shell, "held = []\n            while True: held.append(bytes(1 << 22))")
     code = (shell.folder / "job.py").read_text()
@@ -134,7 +134,7 @@ def test_as_many_bad_records_as_allowed_are_left_out(shell):
     assert json.loads(done.out)["counters"]["lines"] == RECORDS - 2
 
 
-def test_more_bad_records_than_allowed_are_too_many(shell):
+def test_exceeding_the_limit_of_bad_records_fails_the_job(shell):
     write_job(shell, dict.fromkeys((BAD, *ELSEWHERE), "raise ValueError('bad')"))
     done = shell.run(*ARGS, "-o", "out", "--skip-bad", "2")
     assert done.status == 1 and b"ValueError: bad" in done.err.splitlines()[-1]
@@ -142,7 +142,7 @@ def test_more_bad_records_than_allowed_are_too_many(shell):
 
 
 @pytest.mark.skipif(not LARGE, reason="waits for a lease of 10 s: set MRCORE_TEST_LARGE=1")
-def test_a_worker_that_is_stopped_longer_than_its_lease(shell):
+def test_a_worker_paused_beyond_its_lease_is_killed(shell):
     """It is given up, and killed; what it wrote does not count."""
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
     with started(shell, *ARGS, "-o", "out") as process:
@@ -159,7 +159,7 @@ def test_a_worker_that_is_stopped_longer_than_its_lease(shell):
 
 
 @pytest.mark.slow
-def test_a_worker_that_is_stopped_for_a_moment(shell):
+def test_a_briefly_paused_worker_finishes_its_task(shell):
     write_job(shell, "first('stopped') and os.kill(os.getpid(), signal.SIGSTOP)")
     with started(shell, *ARGS, "-o", "out") as process:
         wait_for(lambda: (shell.folder / "stopped").exists())
@@ -184,7 +184,7 @@ def test_a_function_that_hangs_is_ended(shell):
 
 
 @pytest.mark.slow
-def test_a_function_that_always_hangs_is_the_end(shell):
+def test_a_function_that_always_hangs_fails_the_job(shell):
     write_job(shell, "time.sleep(99)")
     done = shell.run(*ARGS, "-o", "out", "--task-timeout", "0.3", "--max-attempts", "1")
     assert done.failed(1, "read nothing for too long", "map task ")
@@ -205,7 +205,7 @@ def test_a_slow_attempt_is_overtaken_by_a_second_one(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("phase", "number"), thinned(["map", "reduce", "back-off"], [signal.SIGINT, signal.SIGTERM]))
-def test_stopped_in_each_phase_within_two_seconds(shell, phase, number):
+def test_a_signal_stops_a_job_within_two_seconds_in_each_phase(shell, phase, number):
     bad = {"map": "open('here', 'w'); time.sleep(99)", "back-off": "os._exit(1)", "reduce": "pass"}[phase]
     write_job(shell, bad)
     if phase == "reduce":
@@ -225,7 +225,7 @@ def test_stopped_in_each_phase_within_two_seconds(shell, phase, number):
 
 
 @pytest.mark.slow
-def test_cancelled_from_another_process(shell):
+def test_a_job_can_be_cancelled_from_another_process(shell):
     write_job(shell, "open('here', 'w'); time.sleep(99)")
     with started(shell, *ARGS, "-o", "out") as process:
         wait_for(lambda: (shell.folder / "here").exists())
@@ -242,7 +242,7 @@ def test_cancelled_from_another_process(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("limit", some([1024, 128, 40], 2))
-def test_few_file_descriptors(shell, limit):
+def test_a_job_succeeds_with_few_file_descriptors(shell, limit):
     write_job(shell, "pass")
     done = shell.run(*ARGS, "-j", "4", "-o", "out", prefix=["prlimit", f"--nofile={limit}"])
     assert (done.status, done.err) == (0, b""), done
@@ -263,7 +263,7 @@ def test_far_too_few_file_descriptors_are_a_clear_error_or_enough(shell, limit):
 
 
 @pytest.mark.slow
-def test_what_functions_print_is_in_the_log(shell):
+def test_text_printed_by_functions_is_in_the_log(shell):
     write_job(
         shell,
         "print('from print'); sys.stderr.write('from stderr\\n'); os.system('echo from a shell'); "
@@ -279,7 +279,7 @@ def test_what_functions_print_is_in_the_log(shell):
 
 
 @pytest.mark.slow
-def test_children_that_outlive_their_worker(shell):
+def test_children_of_a_dead_worker_are_killed(shell):
     write_job(shell, "subprocess.Popen(['sleep', '77']); first('died') and os._exit(1)")
     done = shell.run(*ARGS, "-o", "out")
     assert (done.status, done.err) == (0, b"")
@@ -300,7 +300,7 @@ def test_standard_input_cannot_be_read_twice(shell, bad):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("pages", some([1, 4, 16, 64], 1))
-def test_the_disk_is_full(shell, small_disk, pages):
+def test_a_full_disk_gives_a_clear_error_and_leaves_no_files(shell, small_disk, pages):
     """While the journal grows, or files beside it: a clear error, nothing left, and with space it runs."""
     write_job(shell, "pass")
     with open(small_disk / "ballast", "wb", buffering=0) as file, contextlib.suppress(OSError):

@@ -36,14 +36,14 @@ def files(shell, values):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("source", "way"), thinned([("x.csv", "t"), ("x.jsonl", "u.t"), ("x.gz", "u.t")], WAYS))
-def test_words_of_a_field(shell, files, values, source, way):
+def test_wordcount_counts_the_words_of_a_field(shell, files, values, source, way):
     name, field = source
     words = Counter(word for value in values for word in (value or "").split())
     wanted = "".join(f"{word}\t{count}\n" for word, count in sorted(words.items(), key=lambda pair: pair[0].encode()))
     assert shell.run("wordcount", "--field", field, *way, name).out.decode() == wanted
 
 
-def test_other_verbs_take_it_and_say_what_is_wrong(shell, files):
+def test_other_verbs_accept_the_field_option_and_report_its_misuse(shell, files):
     assert shell.run("distinct", "--field", "t", "x.csv").out == b"6\n"
     assert shell.run("index", "--field", "t", "x.csv").out.startswith(b"a\tx.csv\n")
     assert shell.run("top", "2", "--field", "id", "x.jsonl").out.count(b"\t1\n") == 2  # a number as it is written
@@ -54,7 +54,7 @@ def test_other_verbs_take_it_and_say_what_is_wrong(shell, files):
     assert shell.run("wordcount", "--field", "t", "--skip-bad", "1", "bad.csv").out == b"a\t1\nb\t1\n"
 
 
-def test_a_field_in_python(shell, files, values, monkeypatch):
+def test_the_field_method_gives_non_null_values_and_native_word_counts(shell, files, values, monkeypatch):
     monkeypatch.chdir(shell.folder)
     field = mr.read_jsonl("x.jsonl").field("u.t")
     here = mr.Inline()
@@ -68,7 +68,7 @@ def test_a_field_in_python(shell, files, values, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_field_of_parquet(shell, files, values, monkeypatch):
+def test_a_parquet_field_gives_the_same_words_as_csv(shell, files, values, monkeypatch):
     pytest.importorskip("pyarrow")
     import pyarrow as pa
     import pyarrow.parquet as pq

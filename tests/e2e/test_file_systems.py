@@ -127,7 +127,7 @@ def test_a_folder_with_an_open_file_makes_room_at_once_and_goes_later(fuse):
     assert os.listdir(fuse) == []
 
 
-def test_a_stream_on_fuse_stops_and_goes_on_beside_deleted_files(direct):
+def test_a_stream_on_fuse_stops_and_resumes_beside_deleted_files(direct):
     def start():
         rows = mr.read_csv(direct / "log.csv", follow=True).with_time("ts", disorder="0s")
         counts = rows.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count())
@@ -172,7 +172,7 @@ def test_a_file_system_without_rename_is_refused_without_leftovers(shell, tmp_pa
 def test_doctor_names_what_fuse_lacks_and_leaves_nothing(shell, direct):
     done = shell.run("doctor", f"{direct}/not/yet")
     assert done.status == 0
-    assert b"deleted files stay" in done.out and b"shared mmap is not" in done.out and b"hard links"  not in done.out
+    assert b"deleted files stay" in done.out and b"shared mmap is not" in done.out and b"hard links" not in done.out
     assert os.listdir(direct) == []
 
 
@@ -211,7 +211,7 @@ def no_locks(monkeypatch):
     monkeypatch.setattr(fcntl, "fcntl", lambda *call: (refuse(errno.ENOLCK) if call[1] in locking else control)(*call))
 
 
-def test_a_job_needs_none_of_them(limited, tmp_path):
+def test_a_job_needs_no_optional_file_system_features(limited, tmp_path):
     (tmp_path / "text").write_bytes(b"ab c " * 400_000)
     for output in ([f"{tmp_path}/out/", "-R", "1"], [f"{tmp_path}/one", "--single"]):
         for more in ([], ["--overwrite"]):

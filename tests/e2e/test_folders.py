@@ -37,7 +37,7 @@ def tree(path: Path | str) -> dict[str, bytes]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("form", some(FORMS, 0, 2))
-def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form):
+def test_partitioned_output_is_identical_in_every_mode_and_round_trips(rows, form):
     read = mr.read_jsonl("x.jsonl")
     ways = [
         read,
@@ -68,7 +68,7 @@ def test_the_same_files_however_they_are_made_and_the_same_rows_back(rows, form)
     )
 
 
-def test_others_read_them(rows):
+def test_pyarrow_reads_partitioned_output(rows):
     mr.read_jsonl("x.jsonl").write_parquet("out", partition_by="place", executor=mr.Inline())
     table = ds.dataset("out", partitioning="hive").to_table()
     assert sorted(table.to_pylist(), key=lambda row: row["id"]) == [
@@ -94,7 +94,7 @@ def test_a_condition_on_a_folder_leaves_out_its_files(rows):
     assert cached.size() == few.size() == len(wanted) + 1
 
 
-def test_types_of_folders(shell, monkeypatch):
+def test_partition_column_types_are_inferred_or_declared(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     for name, text in {"a=1.5/b=007/c=true": "v\n1\n", "a=2/b=08/c=false": "v\n2\n"}.items():
         os.makedirs(f"in/{name}")
@@ -128,7 +128,7 @@ def test_sorted_rows_stay_sorted_in_their_folders(rows):
             assert all(ids == sorted(ids, reverse=True) for ids in found) and len(found) == len(ODD)
 
 
-def test_what_is_refused(shell, monkeypatch):
+def test_invalid_partition_by_arguments_are_refused(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.csv", b"k,v\n1,a\n2,b\n3,c\n")
     read = mr.read_csv("x.csv")
@@ -147,7 +147,7 @@ def test_what_is_refused(shell, monkeypatch):
         mr.read_csv("long.csv").write_csv("out", partition_by="k", executor=mr.Inline())
 
 
-def test_groups_joins_and_several_ends(rows, shell):
+def test_partitioned_output_works_with_groups_joins_and_several_sinks(rows, shell):
     read = mr.read_jsonl("x.jsonl")
     groups = read.group_by("place", "year").agg(n=mr.count())
     result = groups.write_parquet("groups", partition_by="place", executor=mr.Inline())
@@ -176,7 +176,7 @@ def test_groups_joins_and_several_ends(rows, shell):
 
 
 @pytest.mark.slow
-def test_objects_with_more_keys_than_the_sample_had(shell, monkeypatch):
+def test_partitioned_output_keeps_keys_that_the_sample_lacked(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     lines = ['{"k":"a","v":1}\n'] * 80_000 + ['{"k":"b","v":2,"late":[1]}\n', '{"v":3}\n']
     shell.write("x.jsonl", "".join(lines).encode())
@@ -187,7 +187,7 @@ def test_objects_with_more_keys_than_the_sample_had(shell, monkeypatch):
     assert len(found["k=a/part-00000.jsonl"]) == 80_000
 
 
-def test_dates_and_decimals_as_folders(shell, monkeypatch):
+def test_dates_and_decimals_round_trip_as_partition_values(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     at = "2026-01-31 12:30:00"
     shell.write("x.csv", f"id,day,price,at\n1,2026-01-31,1.50,{at}\n2,2026-02-01,0.00,\n3,,1.50,{at}\n".encode())

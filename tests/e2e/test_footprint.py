@@ -31,7 +31,7 @@ def test_a_native_job_loads_nothing_heavy_in_any_of_its_processes(shell, text, w
     assert "mrcore.engine.task_plan" not in loaded, "it has no functions of a user's"
 
 
-def test_importing_mrcore_loads_nothing_of_it(shell):
+def test_importing_mrcore_loads_no_submodules(shell):
     script = "import sys, mrcore; print([name for name in sys.modules if name.startswith('mrcore.')])"
     shell.command = [shell.command[0], "-P", "-c", script]
     assert shell.run().out == b"[]\n"

@@ -28,7 +28,7 @@ def test_a_task_gets_the_memory_that_it_says_and_no_more(job_memory):
 
 
 @pytest.mark.slow
-def test_what_the_engine_maps_is_not_the_functions():
+def test_engine_memory_does_not_count_against_the_function_limit():
     """A shuffle's tables and buffers take some hundred MiB of addresses, in the same process."""
     executor = mr.Local(workers=1, resources={"memory": "64MiB"})
     counted = mr.from_items([60 * MIB, 50 * MIB]).map(lambda size: (hold(size) % 2, 1)).reduce_by_key(mr.Sum())
@@ -53,7 +53,7 @@ class Holds(mr.MapReduce):
 
 
 @pytest.mark.slow
-def test_a_class_says_it_for_the_program_and_for_the_command(shell, monkeypatch):
+def test_the_memory_limit_of_a_class_applies_in_python_and_in_the_command(shell, monkeypatch):
     shell.write(
         "job.py",
         b"import mrcore as mr\nclass Job(mr.MapReduce):\n    resources = {'memory': '64MiB'}\n"
@@ -68,7 +68,7 @@ def test_a_class_says_it_for_the_program_and_for_the_command(shell, monkeypatch)
         mr.run(Holds, "large", executor=mr.Local(workers=1, tmp=shell.tmp))
 
 
-def test_a_process_of_ones_own_cannot_be_limited_and_says_so(shell):
+def test_a_memory_limit_is_refused_for_inline_execution(shell):
     shell.write("in", b"1\n")
     with pytest.raises(mr.UsageError, match="can be limited only in a worker process"):
         mr.run(Holds, shell.folder / "in", executor=mr.Inline())
@@ -95,7 +95,7 @@ BREAKERS = {
 
 @pytest.mark.slow
 @pytest.mark.parametrize("breaker", BREAKERS)
-def test_a_function_that_breaks_its_workers_connection_fails_as_often_as_may_be(shell, breaker):
+def test_a_function_that_breaks_its_worker_connection_uses_up_its_attempts(shell, breaker):
     shell.write(
         "job.py",
         b"import contextlib, os, socket, time\nimport mrcore as mr\nclass Job(mr.MapReduce):\n"
@@ -134,7 +134,7 @@ class Job(mr.MapReduce):
 
 
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_an_error_of_a_class_of_ones_own_that_derives_from_ours_is_the_functions(shell, workers):
+def test_a_user_subclass_of_mrcore_error_counts_as_a_user_code_error(shell, workers):
     shell.write(
         "job.py",
         b"import mrcore as mr\nclass Mine(mr.MrcoreError): pass\nclass Job(mr.MapReduce):\n"
@@ -197,7 +197,7 @@ def test_a_folder_that_is_gone_is_no_reason_to_fail(shell, command):
 
 
 @pytest.mark.parametrize("args", [("-j", "0"), ("-j", "2"), ("--help",)], ids=str)
-def test_a_processor_level_that_is_none_is_bad_usage(shell, args):
+def test_an_unknown_cpu_level_is_a_usage_error(shell, args):
     shell.write("in", b"a\n")
     shell.env["MRCORE_CPU"] = "junk"
     done = shell.run("wordcount", *args, "in", real=True)

@@ -54,7 +54,7 @@ def joined(left, right, how, left_on, right_on):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
-def test_each_way_to_join(sides, how):
+def test_each_join_type_matches_the_reference(sides, how):
     left, right, a, b = sides
     for on in (["k"], ["k", "t"]):
         right_on = ["k", "u"][: len(on)]
@@ -65,7 +65,7 @@ def test_each_way_to_join(sides, how):
     assert a.join(b, "k", how).size() == len(joined(left, right, how, ["k"], ["k"]))
 
 
-def test_rows_of_a_join_go_on_as_rows(sides, tmp_path):
+def test_row_steps_can_follow_a_join(sides, tmp_path):
     left, right, a, b = sides
     made = a.join(b, "k").where(mr.col("v_right") > 9).group_by("u").agg(n=mr.count(), v=mr.sum("v_right"))
     wanted = [row for row in joined(left, right, "inner", ["k"], ["k"]) if row["v_right"] > 9]
@@ -101,7 +101,7 @@ def test_keys_of_ints_and_floats_are_grouped_as_floats(tmp_path, how):
         (lambda a, b: a.map(dict).join(b, "k"), "whose columns are known"),
     ],
 )
-def test_joins_that_make_no_sense(sides, join, said):
+def test_invalid_joins_are_refused(sides, join, said):
     with pytest.raises(mr.UsageError, match=said):
         join(*sides[2:])
 

@@ -143,7 +143,7 @@ def test_groups_of_several_types_stay_apart(key):
     assert read.agg(n=mr.distinct(key)).collect(HERE) == [{"n": len(MIXED)}]
 
 
-def test_distinct_and_best_rows_of_several_types():
+def test_distinct_and_top_work_on_values_of_mixed_types():
     read = mr.read_jsonl(write([{"v": value, "n": n, "none": None} for n in (1, 2, 2) for value in MIXED]))
     rows = [{"v": value, "n": n, "none": None} for value in MIXED for n in (1, 2)]
     assert exactly(read.distinct().collect(HERE)) == exactly(rows)
@@ -256,7 +256,7 @@ def total(read):
     ],
 )
 @pytest.mark.usefixtures("short_sample")
-def test_the_advice_for_a_value_behind_the_sample_works(first, late, option, job, wanted):
+def test_the_advice_for_a_value_beyond_the_sample_works(first, late, option, job, wanted):
     Path("x.jsonl").write_text(f"{json.dumps({'v': first}):28}\n{json.dumps({'v': late})}\n")
     said = re.escape(f"x.jsonl, line 2, byte 35, column v: {json.dumps(late)}: ")
     with pytest.raises(mr.BadRecordError, match=rf"{said}.*\({re.escape(option)}\)"):
@@ -276,7 +276,7 @@ def test_the_advice_works_in_the_command(shell, late, wanted):
     assert shell.run(*job, *shlex.split(advice)).out == b"sum_v\n%b\n" % wanted
 
 
-def test_the_advice_for_a_key_twice_works():
+def test_the_advice_for_a_duplicate_key_works():
     Path("x.jsonl").write_text('{"a":"x","z":NaN,"u":{"b":1,"\\u0062":2},"a":1}\n')
     with pytest.raises(mr.BadRecordError, match=r"a duplicate key: x\.jsonl, line 1, byte \d+: \"\\u0062\": .*='last'"):
         mr.read_jsonl("x.jsonl").agg(b=mr.sum("u.b")).collect(HERE)
@@ -288,7 +288,7 @@ def test_the_advice_for_a_key_twice_works():
 
 
 @pytest.mark.parametrize("key", ["v", "u.v"])
-def test_numbers_with_gaps(key, capfd):
+def test_missing_value_markers_among_numbers_are_nulls_with_a_note(key, capfd):
     values = [9, "NA", 100, "", 25, "n/a", None]
     read = mr.read_jsonl(write([{"v": value, "u": {"v": value}} for value in values]))
     v = mr.col(key)

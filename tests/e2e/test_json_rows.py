@@ -65,7 +65,7 @@ def test_python_gets_the_same_rows_in_both_tiers(shell, rows, monkeypatch):
     assert list(written.read()) == rows
 
 
-def test_a_key_behind_the_sample_is_in_its_row(shell, monkeypatch):
+def test_a_key_beyond_the_sample_is_in_its_row(shell, monkeypatch):
     shell.write("x.jsonl", b'{"a":1}\n' * 200_000 + b'{"a":2,"late":[1]}\n')
     monkeypatch.chdir(shell.folder)
     last = mr.read_jsonl("x.jsonl").filter(lambda row: row["a"] == 2)
@@ -117,7 +117,7 @@ def test_a_faulty_value_inside_a_row_is_named_or_left_out(shell, monkeypatch):
         (("--by", "k", "--agg", "count", "y.csv"), "files of several formats: x.jsonl, y.csv: select one format with"),
     ],
 )
-def test_refusals(shell, arguments, message):
+def test_invalid_aggregate_arguments_for_json_are_refused(shell, arguments, message):
     shell.write("x.jsonl", b'{"u":{"n":"a"},"k":1}\n')
     shell.write("y.csv", b"k\n1\n")
     shell.run("aggregate", "x.jsonl", *arguments).failed(2, message)

@@ -147,13 +147,13 @@ def words(lab):
     }
 
 
-def test_word_count(lab):
+def test_word_count_matches_plain_python(lab):
     run(lab, "Count", "-o", "out", "-R", "3")
     found = Counter(word for file in words(lab).values() for word in file)
     assert lines(output(lab)) == sorted(b"%s\t%d" % pair for pair in found.items())
 
 
-def test_an_index(lab):
+def test_an_inverted_index_matches_plain_python(lab):
     run(lab, "Index", "-o", "out", "-R", "3")
     files = {}
     for name, found in words(lab).items():
@@ -200,7 +200,7 @@ def test_outputs_are_final_when_the_command_ends(lab):
 
 
 @pytest.mark.slow
-def test_workers_that_crash_and_dawdle(lab):
+def test_crashing_and_slow_workers_do_not_change_the_output(lab):
     lab.env["DAWDLE_S"] = "10" if LARGE else "0.1"
     run(lab, "Sound", "-o", "sound", "-R", "4")
     run(lab, "Crashing", "-o", "out", "-R", "4", "--max-attempts", "50", timeout=900)

@@ -15,7 +15,7 @@ WAYS = ["mrcore wordcount x", "mrcore wordcount -j 2 --split 3M x", "cat x | mrc
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("how", [*WAYS, "mrcore wordcount -j 2 --single -o one x; cat one"])
-def test_one_word(shell, size, how):
+def test_a_single_huge_word_is_counted(shell, size, how):
     with open(shell.folder / "x", "wb") as file:
         file.truncate(size)  # NULs are a word
     done = shell.sh(f"({how}) | tail -c +{size - 5}", timeout=200)
@@ -25,7 +25,7 @@ def test_one_word(shell, size, how):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("size", SIZES)
 @pytest.mark.parametrize("how", WAYS)
-def test_one_line(shell, size, how):
+def test_the_words_of_a_single_huge_line_are_counted(shell, size, how):
     words = b"to be or not to be, that is the question: " * 25_000
     count = size // len(words)
     with open(shell.folder / "x", "wb") as file:

@@ -52,7 +52,7 @@ def test_a_short_row_shows_its_types_and_its_faults(shell):
     assert b'"row": 3, "byte": 10' in (shell.folder / "bad").read_bytes()
 
 
-def test_of_a_key_that_is_there_twice_the_last_value_counts(shell):
+def test_the_last_value_of_a_duplicate_key_wins(shell):
     lines = [b'{"a": 1}', b'{"a": 1, "u": {"b": 1, "b": 2.50}, "a": 3}', b'{"a": "x"}', b'{"a": 5, "a": "x"}']
     shell.write("x.jsonl", b"\n".join(lines[:2]) + b"\n")
     assert shell.run("head", "x.jsonl").failed(3, "object with a duplicate key: x.jsonl, line 2", "--duplicates last")
@@ -69,7 +69,7 @@ def test_a_value_that_a_later_one_replaces_may_have_any_type(shell):
         assert shell.run("convert", "--to", "jsonl", "--duplicates", "last", "x.jsonl").out == last * 3
 
 
-def test_lines_before_the_header(shell):
+def test_lines_before_the_header_can_be_skipped(shell):
     """A quote in them has no partner, and the names of the columns are there twice."""
     text = b'# made by "us\n\na,a\n' + b'1,"x\ny"\n' * 20_000
     shell.write("x.csv", text)
@@ -81,7 +81,7 @@ def test_lines_before_the_header(shell):
     assert shell.run("head", "--skip-lines", "2", "x.jsonl").failed(3, "x.jsonl")
 
 
-def test_what_is_refused(shell):
+def test_invalid_lenient_reading_options_are_refused(shell):
     shell.write("x.csv", b"a\n1\n")
     shell.write("x.jsonl", b'{"a": 1}\n')
     assert shell.run("head", "--fill", "x.jsonl").failed(2, "--fill applies only to CSV")

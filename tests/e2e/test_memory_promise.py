@@ -35,7 +35,7 @@ def check(watched, budget=BUDGET):
 @pytest.mark.parametrize(
     ("job", "text_kind"), some(itertools.product(JOBS, ["distinct_words", "repeated_words"]), 0, 7, 12)
 )
-def test_every_verb_keeps_it(shell, watch, request, job, text_kind):
+def test_every_verb_stays_within_the_memory_budget(shell, watch, request, job, text_kind):
     path = request.getfixturevalue(text_kind)
     watched = watch(*JOBS[job], "--memory", "16MiB", "-j", "2", "--split", "8MiB", path)
     check(watched)
@@ -43,7 +43,7 @@ def test_every_verb_keeps_it(shell, watch, request, job, text_kind):
 
 
 @pytest.mark.parametrize("verb", some(["wordcount", "index", "ngrams"], 1))
-def test_it_is_kept_with_few_descriptors(shell, watch, distinct_words, verb):
+def test_the_memory_budget_holds_with_few_descriptors(shell, watch, distinct_words, verb):
     watched = watch(
         verb, "--memory", "16MiB", "-j", "2", "--split", "1MiB", distinct_words, prefix=["prlimit", "--nofile=40"]
     )
@@ -61,7 +61,7 @@ def pipe(distinct_words):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("workers", "verb"), some(itertools.product("01", ["wordcount", "index", "ngrams"]), 0, 4))
-def test_it_is_kept_for_a_pipe(watch, pipe, workers, verb):
+def test_the_memory_budget_holds_for_a_pipe(watch, pipe, workers, verb):
     check(watch(verb, "--memory", "16MiB", "-j", workers, stdin=pipe))
 
 
@@ -77,14 +77,14 @@ def test_a_long_top_of_a_pipe_is_refused_since_all_of_it_might_have_to_be_held(w
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", some("02", 1))
-def test_it_is_kept_for_a_long_top_of_a_file(watch, distinct_words, workers):
+def test_the_memory_budget_holds_for_a_long_top_of_a_file(watch, distinct_words, workers):
     args = ("wordcount", "--top", "40000", "--memory", "50MiB", "-j", workers, "-R", "5", "--split", "8MiB")
     check(watch(*args, distinct_words), 50 * MIB)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("verb", some(["wordcount", "index"], 1))
-def test_it_is_kept_with_thousands_of_files(shell, watch, text, verb):
+def test_the_memory_budget_holds_with_thousands_of_files(shell, watch, text, verb):
     (shell.folder / "many").mkdir()
     for index in range(2000):
         shell.write(f"many/{index}", text[index * 90 : index * 90 + 5000])
@@ -93,7 +93,7 @@ def test_it_is_kept_with_thousands_of_files(shell, watch, text, verb):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("verb", "least"), some([("wordcount", 4097), ("index", 4097), ("ngrams", 5121)], 1))
-def test_the_least_memory_is_enough_for_five_times_as_much(watch, distinct_words, verb, least):
+def test_the_minimum_budget_handles_input_five_times_its_size(watch, distinct_words, verb, least):
     check(watch(verb, "--memory", f"{least}KiB", "-j", "0", distinct_words), 5 * MIB)
 
 
@@ -102,7 +102,7 @@ ROWS = {"csv": "{},{:.2f},name{}\n", "jsonl": '{{"k":{},"v":{:.2f},"s":"name{}"}
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("form", "memory", "workers"), some([("csv", 20, "2"), ("jsonl", 9, "0")], 0))
-def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
+def test_the_memory_budget_holds_for_a_million_groups(shell, watch, form, memory, workers):
     draw = random.Random(1)
     line = ROWS[form]
     rows = ((draw.randrange(1 << 40), draw.random() * 99, draw.randrange(9)) for _ in range(1_000_000))
@@ -129,7 +129,7 @@ def test_it_is_kept_for_a_million_groups(shell, watch, form, memory, workers):
         1,
     ),
 )
-def test_it_is_kept_for_a_parquet_page_beyond_the_budget(shell, watch, job, documents):
+def test_the_memory_budget_holds_for_an_oversized_parquet_page(shell, watch, job, documents):
     import pyarrow as pa
     import pyarrow.parquet as pq
 
@@ -141,7 +141,7 @@ def test_it_is_kept_for_a_parquet_page_beyond_the_budget(shell, watch, job, docu
 
 @pytest.mark.slow
 @pytest.mark.parametrize("odd_row", some(["", '{"k":1,"t":"","late":1}\n'], 0))
-def test_it_is_kept_for_a_join_with_a_hot_key(shell, watch, odd_row):
+def test_the_memory_budget_holds_for_a_join_with_a_hot_key(shell, watch, odd_row):
     """The right rows of the key take 80 MB. One with a key that no column has leaves the join to Python."""
     shell.write("left.csv", b"k,a\n1,x\n1,y\n")
     shell.write("right.jsonl", (f'{{"k":1,"t":"{"t" * 2000}"}}\n' * 40_000 + odd_row).encode())

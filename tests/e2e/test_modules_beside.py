@@ -18,7 +18,7 @@ class Job(mr.MapReduce):
 
 
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_a_job_has_its_own(shell, workers):
+def test_modules_beside_a_job_file_shadow_standard_modules(shell, workers):
     (shell.folder / "email").mkdir()
     for name, text in {
         "job.py": JOB,
@@ -34,7 +34,7 @@ def test_a_job_has_its_own(shell, workers):
 
 
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_files_that_nobody_imports_do_no_harm(shell, workers):
+def test_unimported_files_beside_a_job_are_harmless(shell, workers):
     """Whatever mrcore and the libraries that it needs import later, they have theirs."""
     names = ("queue", "uuid", "typing", "types", "random", "string", "traceback", "linecache", "tokenize", "pickle",
              "logging", "socket", "selectors", "tempfile", "numpy", "msgspec", "cloudpickle", "lz4", "xxhash", "mrcore",
@@ -52,7 +52,7 @@ def test_files_that_nobody_imports_do_no_harm(shell, workers):
     assert (done.status, done.err) == (0, b"")
 
 
-def test_a_job_file_may_be_called_as_one_itself(shell):
+def test_a_job_file_may_have_the_name_of_a_standard_module(shell):
     shell.write(
         "random.py",
         b"import random as itself, mrcore as mr\nclass Job(mr.MapReduce):\n"

@@ -171,7 +171,7 @@ def test_json_is_carried_in_canonical_form(lines, written):
     assert collected(lines.sort("id")) == expected
 
 
-def test_json_behind_a_function_of_batches_is_written_natively(tmp_path):
+def test_json_after_a_function_of_batches_is_written_natively(tmp_path):
     rows = [{"id": n, "tags": ["a"] * (n % 3), "user": {"name": f"u{n}", "age": n}} for n in range(ROWS)]
     (tmp_path / "in.jsonl").write_text(canonical(rows))
     batches = mr.read_jsonl(tmp_path / "in.jsonl").map_batches(lambda batch: batch)
@@ -222,7 +222,7 @@ def test_explode_reads_cells(table, path, written):
 
 
 @pytest.mark.parametrize("before", [lambda rows: rows, lambda rows: rows.select("id", "user").sort("id")])
-def test_fields_of_structs(before, table, path, written):
+def test_struct_fields_can_be_selected_and_unnested(before, table, path, written):
     rows = before(mr.read_parquet(path))
     expected = [user or dict.fromkeys(POINT.names) for user in table["user"].to_pylist()]
     user = col("user").struct
@@ -231,7 +231,7 @@ def test_fields_of_structs(before, table, path, written):
 
 
 @pytest.mark.parametrize("before", [lambda rows: rows, lambda rows: rows.sort("id")])
-def test_fields_of_json(before, tmp_path, written):
+def test_nested_json_fields_can_be_selected(before, tmp_path, written):
     (tmp_path / "in.jsonl").write_text('{"id":1,"u":{"at":{"x":1.5},"n":"a"}}\n{"id":2,"u":{"n":"b"}}\n{"id":3}\n')
     rows = before(mr.read_jsonl(tmp_path / "in.jsonl")).select(col("u").struct["at"].struct["x"], col("u").struct["n"])
     assert written(rows, "csv") == "x,n\n1.5,a\n,b\n,\n"

@@ -111,7 +111,7 @@ print(mr.read_csv("in.csv").select(size=size).collect(executor=mr.Local(1)))
     )
 
 
-def test_so_may_those_of_a_job_file(shell):
+def test_job_file_annotations_may_name_type_checking_imports(shell):
     shell.write("in.txt", b"1\n")
     shell.write(
         "job.py",
@@ -135,7 +135,7 @@ def test_the_fingerprint_has_annotations_of_classes_but_neither_lines_nor_whethe
 
 
 @pytest.mark.skipif(sys.version_info < (3, 15), reason="these are new in Python 3.15")
-def test_lazy_imports_frozen_dicts_and_sentinels(tmp_path):
+def test_jobs_support_lazy_imports_frozen_dicts_and_sentinels(tmp_path):
     (tmp_path / "in.txt").write_text("2\n")
     found = run(
         tmp_path,

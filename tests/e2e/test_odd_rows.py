@@ -40,7 +40,7 @@ def text_with(row: str, place: int, plain: str, head: str) -> bytes:
 @pytest.mark.sampled(5)
 @pytest.mark.parametrize("place", PLACES)
 @pytest.mark.parametrize(("form", "row"), [*[("csv", row) for row in CSV], *[("jsonl", row) for row in JSON]])
-def test_one_answer_everywhere(tmp_path, form, row, place):
+def test_an_unusual_row_gives_the_same_result_at_any_position(tmp_path, form, row, place):
     path = tmp_path / f"x.{form}"
     types = {"a": "int", "b": "string"}
     if form == "csv":

@@ -73,5 +73,5 @@ def entries(tmp_path_factory):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("call", CALLS)
-def test_it_enters_the_driver_once(entries, call):
+def test_each_call_enters_the_driver_once(entries, call):
     assert entries[call] == 1

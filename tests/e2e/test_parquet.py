@@ -98,7 +98,7 @@ def test_functions_get_the_times_that_native_code_has(folder, kind):
 
 
 @pytest.mark.slow
-def test_files_with_ints_and_floats_in_one_column(shell, folder):
+def test_int_and_float_columns_of_different_files_are_read_as_floats(shell, folder):
     pq.write_table(pa.table({"k": [1, 2], "v": [1, 2]}), "a.parquet")
     pq.write_table(pa.table({"v": [0.5, None], "k": [1, 2]}), "b.parquet")
     done = shell.run("aggregate", "--by", "k", "--agg", "sum:v", "a.parquet", "b.parquet")
@@ -119,7 +119,7 @@ def test_a_column_without_values_fits_every_type(tmp_path, value):
 
 
 @pytest.mark.parametrize("dictionary", [True, False, ["few"]])
-def test_strings_that_a_file_has_once(folder, monkeypatch, dictionary):
+def test_dictionary_encoded_strings_give_the_same_rows(folder, monkeypatch, dictionary):
     """pyarrow reads few different strings as the numbers that stand for them; the rows are the same."""
     rows = [
         {"few": ["", "a", None, "é"][n % 4] if n < 6000 else None, "many": f"text {n * 7919 % 6000}", "n": n}
@@ -147,7 +147,7 @@ def test_only_texts_have_dictionaries(folder):
         assert coded == [name == "t" for name in columns]
 
 
-def test_bytes_as_text_and_text_as_bytes(folder):
+def test_a_schema_can_read_binary_as_text_and_text_as_binary(folder):
     """A program that calls its strings binary is read as if it did not, and the other way round."""
     table = pa.table({"k": [1, 2, 3], "b": [b"a", "é".encode(), None], "s": ["a", None, "é"]})
     pq.write_table(table, "x.parquet")
@@ -164,7 +164,7 @@ def test_bytes_as_text_and_text_as_bytes(folder):
 
 
 @pytest.mark.slow
-def test_damaged_files_and_values_that_do_not_fit(shell, folder):
+def test_damaged_files_and_out_of_range_values_are_errors(shell, folder):
     pq.write_table(pa.table({"k": [1] * 5000, "v": [random.Random(1).random()] * 5000}), "x.parquet")
     whole = (folder / "x.parquet").read_bytes()
     what = ("aggregate", "--by", "k", "--agg", "count:v")

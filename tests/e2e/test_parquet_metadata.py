@@ -71,7 +71,7 @@ def test_a_range_index_is_a_column_in_each_file_and_row_group(is_native):
 
 
 @pytest.mark.parametrize("new_writer", [pa.ipc.new_file, pa.ipc.new_stream])
-def test_a_range_index_of_arrow(new_writer):
+def test_a_range_index_of_an_arrow_file_is_a_column(new_writer):
     table = pa.table({"v": range(10, 15)}, metadata=index_of("id", range(10, 15)))
     with new_writer("a.arrow", table.schema) as writer:
         writer.write_table(table, max_chunksize=2)
@@ -90,7 +90,7 @@ def test_a_range_index_of_arrow(new_writer):
         ({"pandas": '"range'}, {}, {"v": 7}),
     ],
 )
-def test_indices_that_are_no_column_of_their_name(metadata, options, row):
+def test_other_pandas_indexes_add_no_column_of_their_name(metadata, options, row):
     write({"v": [7, 8]}, metadata)
     assert mr.read_parquet("a.parquet", **options).take(1, HERE) == [row]
 
@@ -163,7 +163,7 @@ def test_times_are_those_that_spark_meant(is_native, options):
         (LEGACY, {"rebase_dates": "off"}, 7),
     ],
 )
-def test_which_files_are_rebased(metadata, options, day):
+def test_metadata_and_options_decide_whether_dates_are_rebased(metadata, options, day):
     write({"d": [datetime.date(1001, 1, 7)]}, metadata)
     assert values(mr.read_parquet("a.parquet", **options), "d") == [datetime.date(1001, 1, day)]
 

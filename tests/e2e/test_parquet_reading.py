@@ -134,7 +134,7 @@ def test_decimals_are_wide_if_their_sum_may_be(statistics, numbers, kind):
     assert rows.union(narrow).to_arrow(HERE)["p"].to_pylist() == [*numbers, 1]
 
 
-def test_the_advice_for_a_decimal_that_is_stated_too_narrow():
+def test_the_advice_for_a_too_narrow_decimal_type_works():
     stored({"p": pa.array(PRICES, pa.decimal128(38, 18))})
     with pytest.raises(mr.MrcoreError, match=r"column p: .*decimal\(38,18\) or float"):
         values(mr.read_parquet("in.parquet", schema="p decimal(18)").agg(least=mr.min("p")))
@@ -142,7 +142,7 @@ def test_the_advice_for_a_decimal_that_is_stated_too_narrow():
         assert values(mr.read_parquet("in.parquet", schema={"p": kind}).agg(least=mr.min("p"))) == [-100]
 
 
-def test_unsigned_ints_beyond_int64():
+def test_unsigned_ints_beyond_int64_keep_their_values():
     top = (1 << 64) - 1
     rows = stored({"h": pa.array([top, 1, top], pa.uint64())})
     assert values(rows.group_by("h").agg(n=mr.count())) == [1, 1, top, 2]
@@ -190,7 +190,7 @@ def test_a_time_that_python_lacks_is_refused():
 
 
 @pytest.mark.parametrize("kind", [pa.string(), pa.string_view(), pa.large_string()])
-def test_dictionaries_of_all_strings_and_with_nulls(kind):
+def test_dictionaries_of_any_string_type_may_contain_nulls(kind):
     indices = pa.array([0, 1, None], pa.int32())
     table = pa.table({"c": pa.DictionaryArray.from_arrays(indices, pa.array(["a", None], kind))})
     with pa.ipc.new_file("in.arrow", table.schema) as file:
@@ -203,7 +203,7 @@ def test_dictionaries_of_all_strings_and_with_nulls(kind):
 
 
 @pytest.mark.parametrize("schema", [None, "v int, old string, new json, new.a int"])
-def test_files_that_gained_or_lost_a_column(folder, capsys, schema):
+def test_a_column_missing_from_some_files_is_null_with_a_note(folder, capsys, schema):
     stored({"v": [1], "old": ["x"]}, "1.parquet")
     stored({"new": [{"a": 1}], "v": [2]}, "2.parquet")
     stored({"new": [{"b": "y", "a": 2}], "v": [3]}, "3.parquet")
@@ -229,7 +229,7 @@ def test_files_that_gained_or_lost_a_column(folder, capsys, schema):
         (pa.array([None], pa.string()), pa.array([[1]]), pa.list_(pa.int64())),
     ],
 )
-def test_files_with_a_wider_type_or_without_values(first, second, kind):
+def test_column_types_are_widened_across_files(first, second, kind):
     stored({"v": first, "k": [1]}, "1.parquet")
     stored({"v": second, "k": [2]}, "2.parquet")
     rows = mr.read_parquet("?.parquet")
@@ -246,7 +246,7 @@ def test_a_column_of_type_null_fits_every_type():
     assert rows.union(stored({"v": ["x"]}, "2.parquet")).to_arrow(HERE).to_pydict() == {"v": [None, "x"]}
 
 
-def test_the_advice_for_types_that_do_not_go_together():
+def test_the_advice_for_incompatible_column_types_works():
     stored({"v": [1], "k": [1]}, "1.parquet")
     stored({"v": ["x"], "k": [2]}, "2.parquet")
     with pytest.raises(mr.InputError, match=r"'v' is string in 2\.parquet and int in 1\.parquet: .* schema="):
@@ -293,7 +293,7 @@ def test_pruning_changes_no_answer(stored_type, kind, some):
         assert values(rows.where(condition).select("n")) == values(every.where(condition).select("n"))
 
 
-def test_a_folder_counts_and_not_the_column_that_it_hides(folder):
+def test_a_partition_value_overrides_the_column_of_the_same_name(folder):
     (folder / "in" / "k=1").mkdir(parents=True)
     stored({"k": [9], "v": [5]}, "in/k=1/a.parquet")
     assert values(mr.read_parquet("in").where(col("k") == 1).select("v")) == [5]

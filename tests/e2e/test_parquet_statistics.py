@@ -82,7 +82,7 @@ def columns_with_ends():
         ("", ""),
     ],
 )
-def test_the_ends_that_count_depend_on_the_writer(writer, trusted):
+def test_trust_in_min_max_statistics_depends_on_the_writer(writer, trusted):
     write(COLUMNS, writer=writer)
     assert columns_with_ends() == trusted
 
@@ -93,7 +93,7 @@ def test_null_counts_depend_on_the_writer(writer, counts):
     assert [chunk.nulls for chunk in statistics().values()] == counts
 
 
-def test_ends_count_only_in_the_order_of_their_type():
+def test_min_max_statistics_are_used_only_in_the_order_of_their_type():
     write(COLUMNS, orders=b"")
     assert columns_with_ends() == "int float"  # by the deprecated fields
     write(COLUMNS, orders=b"", writer="DuckDB version v1.1.3")
@@ -106,14 +106,14 @@ def test_ends_count_only_in_the_order_of_their_type():
     assert columns_with_ends() == ""
 
 
-def test_decimals_of_polars_whose_ends_lack_the_negative_ones():
+def test_wrong_decimal_statistics_of_polars_lose_no_rows():
     values = pa.array([Decimal("1.00"), Decimal("-7.50"), Decimal("9.00")], pa.decimal128(38, 2))
     write({"d": values}, writer="Polars", replaced=[((-750).to_bytes(16, signed=True), (100).to_bytes(16))])
     rows = mr.read_parquet("a.parquet")
     assert [rows.filter(condition).size(HERE) for condition in (col("d") < 0, col("d") > 0)] == [1, 2]
 
 
-def test_wrong_ends_do_not_choose_a_type_that_is_too_narrow():
+def test_wrong_statistics_do_not_select_a_too_narrow_type():
     large = -(10**30)
     values = pa.array([Decimal(large), Decimal(1)], pa.decimal128(38))
     write({"d": values}, writer="Polars", replaced=[(large.to_bytes(16, signed=True), (1).to_bytes(16))])

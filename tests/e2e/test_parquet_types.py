@@ -119,23 +119,23 @@ def test_columns_keep_their_types_and_bits(step, capsys):
 
 
 @pytest.mark.parametrize("step", FUNCTIONS)
-def test_columns_keep_their_types_behind_functions(step):
+def test_columns_keep_their_types_after_functions(step):
     assert_same(written(FUNCTIONS[step](stored(COLUMNS))), COLUMNS)
 
 
-def test_arrow_files_keep_them_too():
+def test_arrow_files_keep_column_types():
     table = pa.table(COLUMNS | EXACT)
     with pa.ipc.new_file("in.arrow", table.schema) as file:
         file.write_table(table)
     assert_same(written(mr.read_ipc("in.arrow").sample(1.0), "arrow"), COLUMNS | EXACT)
 
 
-def test_folders_keep_them():
+def test_partitioned_output_keeps_column_types():
     rows = stored(COLUMNS | EXACT | {"part": ["a", "b", "a"]})
     assert_same(written(rows, partition_by="part"), COLUMNS | EXACT)
 
 
-def test_one_file_keeps_them(shell):
+def test_single_file_output_keeps_column_types(shell):
     pq.write_table(pa.table(COLUMNS | EXACT), shell.folder / "in.parquet")
     assert shell.run("convert", "-j", "0", "-o", "one.parquet", "in.parquet")[:3] == (0, b"", b"")
     assert_same(pq.read_table(shell.folder / "one.parquet"), COLUMNS | EXACT)
@@ -234,7 +234,7 @@ def test_groups_of_long_rows_do_not_depend_on_batches(monkeypatch):
     assert sizes == [[3072, 3072, 2856]] * 3
 
 
-def test_partition_columns_beside_wide_ones(folder):
+def test_partition_columns_work_beside_wide_columns(folder):
     (folder / "in" / "part=a").mkdir(parents=True)
     stored(COLUMNS, "in/part=a/1.parquet")
     rows = mr.read_parquet("in")

@@ -75,7 +75,7 @@ RAISING = {  # what the function does: words of the error, and of its traceback
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("bad", "workers"), thinned(RAISING, ["0", "2"]))
-def test_a_mapper_that_raises_on_one_record(shell, bad, workers):
+def test_a_mapper_exception_names_the_record_and_the_user_frames(shell, bad, workers):
     write_job(shell, bad)
     words, traced = RAISING[bad]
     done = shell.run("run", "job.py", "in", "-j", workers, "-o", "out", *ONCE)
@@ -100,7 +100,7 @@ YIELDING = {  # what is yielded: words of the error
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("made", "workers"), thinned(YIELDING, ["0", "2"]))
-def test_a_mapper_that_yields_what_is_no_pair_or_no_key(shell, made, workers):
+def test_an_invalid_yielded_pair_or_key_names_the_line_and_record(shell, made, workers):
     write_job(shell, f"yield {made}")
     done = shell.run("run", "job.py", "in", "-j", workers, "-o", "out", *ONCE)
     assert blamed(done, 1, YIELDING[made], "job.py line 21, in map", PLACE) == ""
@@ -108,7 +108,7 @@ def test_a_mapper_that_yields_what_is_no_pair_or_no_key(shell, made, workers):
 
 
 @pytest.mark.slow
-def test_one_record_of_a_million(shell):
+def test_one_failing_record_among_a_million_is_located(shell):
     write_job(shell, "return")
     shell.write("in", b"7\n" * 700_000 + b"bad\n" + b"7\n" * 299_999)
     done = shell.run("run", "job.py", "in", "-j", "2", "--split", "2M", *ONCE)
@@ -119,14 +119,14 @@ def test_one_record_of_a_million(shell):
 @pytest.mark.parametrize(
     ("key", "workers"), thinned(["float('nan')", "(1, float('nan'))", "'\\udc80'", "deep(101)"], ["0", "2"])
 )
-def test_keys_without_a_place_in_an_order(shell, key, workers):
+def test_unorderable_keys_are_refused(shell, key, workers):
     write_job(shell, "pass")
     shell.write("job.py", JOB.replace("{bad}", "pass").replace("int(record), 1", f"{key}, 1").encode())
     blamed(shell.run("run", "job.py", "in", "-j", workers, *ONCE), 1, "a key ", "in, byte 0, map task 0")
 
 
 @pytest.mark.parametrize("workers", ["0", "2"])
-def test_keys_of_two_types_in_two_tasks(shell, workers):
+def test_different_key_types_in_two_tasks_are_an_error(shell, workers):
     write_job(shell, "pass")
     shell.write("job.py", JOB.replace("{bad}", "pass").replace("int(record)", "record if ctx.task else 1").encode())
     done = shell.run("run", "job.py", "in", "-j", workers, "--split", "50K")
@@ -144,7 +144,7 @@ LOST = {
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("bad", LOST)
-def test_a_mapper_that_ends_its_process(shell, bad):
+def test_a_mapper_that_exits_its_process_is_reported_with_its_record(shell, bad):
     write_job(shell, bad)
     done = shell.run("run", "job.py", "in", "-j", "2", "-o", "out", *ONCE)
     assert done.failed(1, "a worker process ended", LOST[bad], f"while it ran map task 0 ({AT})")
@@ -157,7 +157,7 @@ def test_a_workers_own_keyboard_interrupt_is_an_error_of_its_code(shell):
     assert "in map" in blamed(shell.run("run", "job.py", "in", "-j", "2"), 1, "KeyboardInterrupt", PLACE)
 
 
-def test_a_worker_that_takes_memory_without_end(shell):
+def test_endless_allocation_is_reported_as_out_of_memory_in_user_code(shell):
     limit = "import resource; resource.setrlimit(resource.RLIMIT_DATA, (1 << 28, 1 << 28)); held = []"
     write_job(shell, limit + "\n            while True: held.append(bytearray(1 << 24))")
     blamed(shell.run("run", "job.py", "in", "-j", "1", *ONCE), 1, "out of memory in user code", PLACE)
@@ -211,7 +211,7 @@ def test_a_fork_that_comes_back_does_no_harm(shell, workers, limit):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["os._exit(1)", "raise ValueError('parent')", "pass"])
-def test_a_child_that_sleeps_while_its_parent_ends(shell, end):
+def test_a_forked_child_does_not_outlive_the_job(shell, end):
     write_job(shell, f"(os.fork() or time.sleep(99)); {end}")
     done = shell.run("run", "job.py", "in", "-j", "1", *ONCE)
     assert done.status == (0 if end == "pass" else 1)
@@ -233,7 +233,7 @@ def printed(shell):
 
 
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_what_a_program_of_the_users_prints_is_no_data(shell, workers):
+def test_subprocess_output_stays_out_of_the_job_output(shell, workers):
     write_job(shell, "subprocess.run(['echo', 'noise'])")
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert (done.status, done.err) == (0, b"noise\n" if workers == "0" else b"")
@@ -354,7 +354,7 @@ FILES = {
 
 
 @pytest.mark.parametrize("text", FILES)
-def test_files_without_a_job(shell, text):
+def test_a_file_without_a_valid_job_is_refused(shell, text):
     shell.write("beside.py", b"1/0")
     shell.write("job.py", text.encode())
     blamed(shell.run("run", "job.py", "beside.py", "-o", "out"), *FILES[text])
@@ -372,7 +372,7 @@ def test_a_mapper_that_goes_to_another_directory_finds_its_next_input(shell, wor
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_a_value_that_memory_cannot_hold_is_a_matter_of_the_budget(shell, workers):
+def test_a_value_larger_than_memory_is_a_budget_error(shell, workers):
     write_job(shell, "yield 1, b'x' * 100_000_000")
     done = shell.run("run", "job.py", "in", "-j", workers, "-o", "out", "--memory", "64MiB")
     assert done.failed(5, "a record of 100,000,", PLACE, "raise --memory, lower -j, or yield smaller values")
@@ -388,7 +388,7 @@ def test_a_value_of_40_megabytes_comes_out_where_there_is_room(shell):
 
 
 @pytest.mark.parametrize("workers", ["0", "2"])
-def test_a_mapper_that_prints_a_lot(shell, workers):
+def test_heavy_printing_in_a_mapper_stays_out_of_the_job_output(shell, workers):
     write_job(shell, "print('noise' * 2_000_000)")
     done = shell.run("run", "job.py", "in", "-j", workers)
     assert done.status == 0
@@ -398,7 +398,7 @@ def test_a_mapper_that_prints_a_lot(shell, workers):
     assert workers == "0" or printed(shell) == noise
 
 
-def test_a_module_that_the_worker_does_not_find(shell):
+def test_a_module_missing_on_the_worker_is_reported(shell):
     shell.write("in", TEXT)
     shell.write("beside.py", b"def number(record): return int(record)\n")
     lost = "from beside import number; import os; os.remove('beside.py')\n"

@@ -40,7 +40,7 @@ def grouped(pairs):
 
 
 @pytest.mark.sampled(2)
-def test_a_chain_of_three_shuffles(shell, text, executor):
+def test_a_chain_of_three_shuffles_matches_plain_python(shell, text, executor):
     shell.write("in", text[:40_000])
     counts = Counter(text[:40_000].split())
     by_count = grouped((count, word) for word, count in counts.items() if len(word) < 100)
@@ -64,7 +64,7 @@ def test_a_chain_of_three_shuffles(shell, text, executor):
     assert result.counters["records_out"] == len(wanted)
 
 
-def test_each_kind_of_step(shell, executor):
+def test_each_kind_of_step_gives_the_expected_elements(shell, executor):
     shell.write("in", b"b 2\na 1\n\nc 3")
     lines = mr.read_text("in", encoding="utf-8")
     assert lines.map(str.upper).collect(executor) == ["B 2", "A 1", "", "C 3"]
@@ -103,7 +103,7 @@ AGGREGATES = {
 
 
 @pytest.mark.parametrize(("name", "executor"), thinned(AGGREGATES, EXECUTORS))
-def test_each_aggregate_behind_several_tasks(executor, name):
+def test_each_aggregate_is_correct_across_several_tasks(executor, name):
     aggregate, wanted = AGGREGATES[name]
     pairs = [(n % 7, n * n % 101 - 50) for n in range(1000)]
     found = mr.from_items(pairs).reduce_by_key(aggregate).verify().collect(executor)
@@ -139,7 +139,7 @@ def test_take_runs_no_more_than_it_needs(shell, executor):
 
 
 @pytest.mark.sampled(2)
-def test_lines_of_text_and_what_reads_them_back(executor):
+def test_written_text_lines_round_trip(executor):
     items = ["a", "tab\t", "back\\", "", "\\:1"]
     result = mr.from_items(items).write_text("out", single=True, executor=executor)
     with open("out", "rb") as file:
@@ -156,7 +156,7 @@ def test_lines_of_text_and_what_reads_them_back(executor):
 
 
 @pytest.mark.sampled(2)
-def test_items_of_the_program_in_their_order(executor):
+def test_from_items_keeps_the_order_of_its_items(executor):
     for many in (0, 1, 15, 16, 17, 1000):
         items = [(n, str(n), [n]) for n in range(many)]
         assert mr.from_items(iter(items)).collect(executor) == items
@@ -176,7 +176,7 @@ def count_lengths(data, offsets):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("split", [None, 2000])
-def test_batches_of_lines_and_words(shell, text, executor, split):
+def test_map_batches_sees_every_line_or_word(shell, text, executor, split):
     shell.write("in", text[:20_000])
     for source, records in (
         (mr.read_text("in"), text[:20_000].split(b"\n")),
@@ -200,7 +200,7 @@ def test_batches_of_lines_and_words(shell, text, executor, split):
     ("content", "executor"),
     thinned([b"", b"\n", b"\n\n", b"a", b"a\n", b"a\n\n", b"\0\n\0", b"\r\n", b"\xff\xfe\n\xc3"], EXECUTORS),
 )
-def test_what_a_line_is(shell, executor, content):
+def test_lines_are_split_only_at_line_feeds(shell, executor, content):
     shell.write("in", content)
     wanted = content.removesuffix(b"\n").split(b"\n") if content else []
     for split in ({}, {"split": 1}):
@@ -213,7 +213,7 @@ def test_what_a_line_is(shell, executor, content):
 
 
 @pytest.mark.slow
-def test_nothing_to_do(shell, executor):
+def test_empty_input_gives_empty_results(shell, executor):
     shell.write("empty", b"")
     for dataset in (mr.read_text("empty"), mr.from_items([]).map(lambda x: x)):
         made = dataset.map(lambda x: (x, 1))
@@ -227,7 +227,7 @@ def test_nothing_to_do(shell, executor):
     assert os.path.getsize("one") == 0
 
 
-def test_many_small_files(shell, executor):
+def test_many_small_files_are_read_in_order_without_joining_lines(shell, executor):
     os.mkdir("many")
     for index in range(400):
         shell.write(
@@ -239,7 +239,7 @@ def test_many_small_files(shell, executor):
 
 
 @pytest.mark.slow
-def test_a_record_of_some_megabytes(shell, executor):
+def test_a_record_of_several_megabytes_survives_a_shuffle(shell, executor):
     large = bytes(range(256)).replace(b"\n", b"") + b"plain " * 350_000  # what is escaped takes long to read back
     shell.write("in", b"small\n" + large + b"\n" + large[:9] + b"\n" + large)
     dataset = mr.read_text("in").map(lambda line: (line[:3], line))
@@ -256,7 +256,7 @@ def grouped_sums(lines):
     return [(line, sum(map(len, values))) for line, values in grouped((line, line) for line in lines)]
 
 
-def test_text_that_is_not_what_its_encoding_says(shell, executor):
+def test_undecodable_text_is_reported_with_its_offset(shell, executor):
     shell.write("in", "été\n".encode() + b"caf\xe9\n")
     assert mr.read_text("in", encoding="latin-1").take(2, executor) == ["Ã©tÃ©", "café"]
     said = re.escape("not utf-8: in, byte 9: give another encoding, or omit it to read bytes")
@@ -264,7 +264,7 @@ def test_text_that_is_not_what_its_encoding_says(shell, executor):
         mr.read_text("in", encoding="utf-8").map(len).collect(executor)
 
 
-def test_an_encoding_that_there_is_not(executor):
+def test_an_unknown_encoding_is_refused(executor):
     with pytest.raises(mr.UsageError, match="unknown encoding: klingon"):
         mr.read_text(os.devnull, encoding="klingon").map(len).collect(executor)
 

@@ -287,7 +287,7 @@ def test_the_values_of_a_group_can_be_read_once(shell, how, workers):
     assert "job.py" in done.err.decode()
 
 
-def test_what_a_reducer_leaves_unread_is_skipped(jobs, shell):
+def test_values_that_a_reducer_leaves_unread_are_skipped(jobs, shell):
     class FirstTwo(mr.MapReduce):
         def map(self, record, ctx):
             yield record[:1], record

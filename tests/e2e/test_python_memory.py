@@ -51,7 +51,7 @@ def check(watched, processes):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", some([0, 2], 1))
-def test_groups_larger_than_the_memory(shell, watch, source, workers):
+def test_groups_larger_than_memory_stay_within_the_budget(shell, watch, source, workers):
     """The group of one key is 87 MB of pairs in all, more than three times the budget."""
     watched = watch("run", "job.py:Large", "in", "--memory", "24MiB", "-j", str(workers), "--split", "1MiB")
     check(watched, workers + 1)
@@ -62,7 +62,7 @@ def test_groups_larger_than_the_memory(shell, watch, source, workers):
 
 
 @pytest.mark.slow
-def test_many_keys(shell, watch, source):
+def test_many_distinct_keys_stay_within_the_budget(shell, watch, source):
     watched = watch(
         "run", "job.py:Words", "in", "--memory", "24MiB", "-j", "2", "--split", "1MiB", "-R", "2", "-o", "out", "-q"
     )

@@ -30,7 +30,7 @@ class Outer(mr.MapReduce):
 """
 
 
-def test_a_job_started_by_a_module_that_a_worker_imports(shell):
+def test_a_job_started_during_a_worker_import_is_refused(shell):
     shell.write("in", b"a\nb\na\n")
     shell.write("script.py", UNGUARDED)
     shell.write("job.py", LATE)
@@ -40,7 +40,7 @@ def test_a_job_started_by_a_module_that_a_worker_imports(shell):
 
 
 @pytest.mark.slow
-def test_a_job_in_a_program_that_a_mapper_starts(shell):
+def test_a_subprocess_of_a_mapper_can_run_a_job(shell):
     shell.write("in", b"a b\nb\n")
     shell.write("job.py", OUTER)
     done = shell.run("run", "job.py", "in", "-j", "1")

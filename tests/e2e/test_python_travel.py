@@ -55,18 +55,18 @@ def python(shell, *args, stdin=""):
     return done.stdout
 
 
-def test_a_script_without_a_guard(shell):
+def test_a_script_without_a_main_guard_runs_on_workers(shell):
     shell.write("script.py", SCRIPT.encode())
     assert python(shell, "script.py") == PRINTED
 
 
 @pytest.mark.slow
-def test_a_program_on_standard_input(shell):
+def test_a_program_read_from_standard_input_runs_on_workers(shell):
     assert python(shell, "-", stdin=SCRIPT) == PRINTED
 
 
 @pytest.mark.slow
-def test_an_interactive_session_has_no_file(shell):
+def test_an_interactive_session_runs_jobs_on_workers(shell):
     assert python(shell, "-c", f"import code; code.InteractiveInterpreter().runcode({SCRIPT!r})") == PRINTED
     typed = SCRIPT.replace("\nclass", "\n\nclass").replace("\ndef", "\n\ndef").replace("\nworkers", "\n\nworkers")
     done = subprocess.run(
@@ -83,7 +83,7 @@ def test_an_interactive_session_has_no_file(shell):
 
 
 @pytest.mark.slow
-def test_a_module_run_by_its_name(shell):
+def test_a_module_started_with_python_m_runs_on_workers(shell):
     (shell.folder / "package").mkdir()
     shell.write("package/__init__.py", b"")
     shell.write("package/beside.py", b"def double(x): return 2 * x\n")
@@ -150,7 +150,7 @@ def folder(shell):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "2"])
-def test_a_job_by_name_with_arguments_and_a_module_beside_it(folder, workers):
+def test_a_named_job_gets_its_arguments_and_sibling_modules(folder, workers):
     def printed(*args):
         done = folder.run("run", "-j", workers, *args)
         assert (done.status, done.err) == (0, b"")
@@ -164,7 +164,7 @@ def test_a_job_by_name_with_arguments_and_a_module_beside_it(folder, workers):
     assert printed("jobs/job.py:Lengths", "in") == b"7\t[b'two one']\n10\t[b'one two to']\n11\t[b'three one a']\n"
 
 
-def test_where_a_job_is_named_badly(folder):
+def test_a_missing_or_ambiguous_job_name_is_refused(folder):
     folder.write("a:b.py", JOB + BESIDE)
     assert folder.run("run", "jobs/job.py", "in").failed(2, "jobs/job.py has Count, Lengths: write jobs/job.py:NAME")
     assert folder.run("run", "jobs/job.py:Nobody", "in").failed(2, "no class or function 'Nobody'")
@@ -177,13 +177,13 @@ def test_where_a_job_is_named_badly(folder):
     assert folder.run("run", "in", "in").failed(2, "not a Python file: in")
 
 
-def test_a_job_whose_file_is_no_identifier(folder):
+def test_a_job_file_name_need_not_be_an_identifier(folder):
     (folder.folder / "jobs" / "job.py").rename(folder.folder / "jobs" / "my job-2.py")
     done = folder.run("run", "jobs/my job-2.py:Lengths", "in", "-j", "1")
     assert (done.status, done.err, done.out.count(b"\n")) == (0, b"", 3)
 
 
-def test_what_a_job_prints_is_no_data_and_its_log_is_said(folder):
+def test_printed_text_stays_out_of_the_output_and_the_log_is_reported(folder):
     folder.write(
         "loud.py",
         b"import mrcore as mr\nprint('loaded')\nclass Loud(mr.MapReduce):\n"
@@ -229,7 +229,7 @@ def test_the_job_file_is_read_as_it_stands_and_nothing_is_left_beside_it(folder)
 
 
 @pytest.mark.slow
-def test_a_job_file_in_a_folder_that_is_called_as_we_are_is_the_users(folder):
+def test_a_job_file_in_a_folder_named_mrcore_is_user_code(folder):
     (folder.folder / "mrcore").mkdir()
     folder.write("in", b"a\n")
     head = b"import os\nimport mrcore as mr\nclass Job(mr.MapReduce):\n    def map(self, record, ctx):\n"

@@ -40,7 +40,7 @@ def resumed_well(job, expected, was_committed, redone=()):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", some(range(0, FILES, 3), 1))
-def test_killed_after_some_map_tasks(job, count):
+def test_a_job_killed_after_some_map_tasks_resumes(job, count):
     expected = job.undisturbed()
     job.hold(*(f"map.{task}" for task in range(count, FILES)))
     job.kill_once(lambda: len(job.committed()) >= count and len(job.marks()) > count)
@@ -53,7 +53,7 @@ def test_killed_after_some_map_tasks(job, count):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("task", some(range(REDUCERS), 1))
-def test_killed_in_reduce(job, task):
+def test_a_job_killed_in_the_reduce_phase_resumes(job, task):
     expected = job.undisturbed()
     others = [(1, other) for other in range(REDUCERS) if other != task]
     job.hold(f"reduce.{task}")
@@ -67,7 +67,7 @@ def test_killed_in_reduce(job, task):
 
 
 @pytest.mark.soak
-def test_killed_again_and_again(job):
+def test_a_repeatedly_killed_job_reruns_no_committed_task(job):
     """Each time it comes one task further. No task that was committed runs again."""
     expected = job.undisturbed()
     tasks = [*MAPS, *((1, task) for task in range(REDUCERS - 1))]
@@ -109,7 +109,7 @@ sys.exit(status)
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(16) if LARGE else (3,))
-def test_killed_at_each_call_that_changes_a_file(job, part):
+def test_a_job_resumes_after_a_kill_at_each_file_operation(job, part):
     """What the coordinator does to files and folders of its output, and the point before each of them as the last."""
     expected = job.undisturbed()
     sound = job.shell.command
@@ -140,7 +140,7 @@ def test_killed_at_each_call_that_changes_a_file(job, part):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", some([signal.SIGINT, signal.SIGTERM], 0))
-def test_stopped_by_a_signal(job, number):
+def test_a_job_stopped_by_a_signal_resumes(job, number):
     expected = job.undisturbed()
     job.hold("reduce.1")
     with job.start() as process:
@@ -157,7 +157,7 @@ def test_stopped_by_a_signal(job, number):
     assert job.marks() == EACH_ONCE
 
 
-def test_nothing_to_resume_begins(job):
+def test_resume_without_earlier_work_starts_the_job(job):
     expected = job.undisturbed()
     job.resume()
     assert job.output() == expected
@@ -165,7 +165,7 @@ def test_nothing_to_resume_begins(job):
 
 
 @pytest.mark.slow
-def test_an_empty_folder_is_begun_in_and_an_output_that_is_whole_stays_as_it_is(job):
+def test_resume_starts_in_an_empty_folder_and_leaves_a_complete_output_alone(job):
     expected = job.undisturbed()
     os.mkdir(job.folder / "out")
     job.resume()
@@ -175,7 +175,7 @@ def test_an_empty_folder_is_begun_in_and_an_output_that_is_whole_stays_as_it_is(
 
 
 @pytest.mark.slow
-def test_two_coordinators_of_one_output(job):
+def test_a_second_job_on_the_same_output_is_refused_while_the_first_runs(job):
     """The second is refused as long as the first one lives. Its lock goes with it, however it ends."""
     expected = job.undisturbed()
     job.hold(f"map.{FILES - 1}")
@@ -222,7 +222,7 @@ def test_outputs_that_are_damaged_are_made_again(shell, killed, tasks):
 
 
 @pytest.mark.slow
-def test_outputs_that_were_damaged_when_all_was_done(job):
+def test_outputs_damaged_after_a_kill_during_commit_are_recomputed(job):
     """Killed as it committed, with a part moved already: what that needs is made again, from the start."""
     expected = job.undisturbed()
     sound = job.shell.command
@@ -248,7 +248,7 @@ sys.exit(main())
 
 
 @pytest.mark.slow
-def test_killed_in_the_second_of_two_shuffles(shell):
+def test_a_job_killed_in_its_second_shuffle_does_not_repeat_the_first(shell):
     job = MarkedJob(shell, "job.py:pipeline")
     expected = job.undisturbed()
     job.hold("second.0")
@@ -261,7 +261,7 @@ def test_killed_in_the_second_of_two_shuffles(shell):
 
 
 @pytest.mark.slow
-def test_a_work_folder_that_is_deleted_under_a_job(job):
+def test_deleting_the_work_folder_of_a_running_job_gives_a_clear_error(job):
     job.hold(f"map.{FILES - 1}")
     with job.start() as process:
         wait_for(lambda: job.has_committed(*MAPS[:-1]))
@@ -287,7 +287,7 @@ def test_nothing_of_a_resumed_job_depends_on_how_it_is_run(shell, killed):
 
 
 @pytest.mark.slow
-def test_what_is_gone_on_with_stays_where_the_new_run_does_not_begin(shell, killed):
+def test_a_resume_that_fails_at_startup_keeps_the_earlier_work(shell, killed):
     """A signal or an error before the new run has begun costs nothing of what the old one did."""
     job = killed.get(shell)
     committed = job.committed()
@@ -301,7 +301,7 @@ def test_what_is_gone_on_with_stays_where_the_new_run_does_not_begin(shell, kill
     resumed_well(job, job.expected, committed)
 
 
-def test_the_best_lines_were_written_before_a_crash(shell):
+def test_a_top_job_resumes_after_a_crash_that_follows_its_write(shell):
     shell.write("in", b"a a b\nc\n" * 1000)
     sound = shell.command
     args = ("wordcount", "in", "-j", "2", "--top", "2", "-o", "out")

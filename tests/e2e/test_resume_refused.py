@@ -23,7 +23,7 @@ def job(shell, killed_job):
     return killed_job.get(shell)
 
 
-def test_what_has_changed_is_named_and_undoing_it_is_enough(job):
+def test_a_refused_resume_names_the_change_and_works_once_it_is_undone(job):
     file = job.folder / "in" / "3"
     code = job.folder / "job.py"
     was = os.stat(file)
@@ -88,7 +88,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.slow
-def test_a_program_of_pythons_and_the_values_its_functions_hold(shell):
+def test_resuming_a_python_program_checks_the_values_its_functions_capture(shell):
     job = MarkedJob(shell)
     for number in range(FILES):
         shell.write(f"in/{number}", b"0 %d" % number)
@@ -122,7 +122,7 @@ def tried(job, where):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", some(["journal", "identity", "disk", "program-0"], 0, 3))
-def test_files_of_the_work_folder_that_are_cut(shell, job, name):
+def test_truncated_work_files_give_a_full_result_or_a_clear_error(shell, job, name):
     """At some bytes, of a journal at each one where there is time: a whole result, or a clear line."""
     path = job.folder / "out" / "_work" / ("journal/journal" if name == "journal" else name)
     size = path.stat().st_size
@@ -142,7 +142,7 @@ def test_files_of_the_work_folder_that_are_cut(shell, job, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", some(["journal", "identity", "disk", "program-0"], 0, 3))
-def test_files_of_the_work_folder_with_another_bit(shell, job, name):
+def test_bit_flips_in_work_files_give_a_full_result_or_a_clear_error(shell, job, name):
     path = job.folder / "out" / "_work" / ("journal/journal" if name == "journal" else name)
     data = path.read_bytes()
     shutil.copytree(job.folder / "out", shell.tmp.parent / "kept", symlinks=True)
@@ -155,7 +155,7 @@ def test_files_of_the_work_folder_with_another_bit(shell, job, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["journal", "identity", "disk", "program-0", "lock"])
-def test_files_of_the_work_folder_that_are_gone(job, name):
+def test_a_job_resumes_despite_missing_work_files(job, name):
     path = job.folder / "out" / "_work" / name
     shutil.rmtree(path) if path.is_dir() else path.unlink()
     assert tried(job, name)

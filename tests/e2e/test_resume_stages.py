@@ -48,7 +48,7 @@ ARGS = ("run", "job.py:pipeline", "in", "-j", "2", "-o", "out")
     ],
     ids=["a comment", "the last function", "what the first one calls"],
 )
-def test_stages_that_do_the_same_are_kept(shell, edit, again):
+def test_unchanged_stages_are_reused_on_resume(shell, edit, again):
     shell.write("in", b"".join(b"%c%c\n" % (97 + number % 7, 97 + number % 5) for number in range(40)))
     shell.write("job.py", JOB.encode())
     shell.write("hold", b"")

@@ -141,7 +141,7 @@ def exact(rows: Rows) -> list[list[object]]:
 @pytest.mark.slow
 @pytest.mark.parametrize("source", some(WRITERS, 0, 3))
 @given(st.sampled_from(list(READERS)), ROWS)
-def test_rows_survive(source: str, target: str, rows: Rows) -> None:
+def test_rows_survive_a_round_trip(source: str, target: str, rows: Rows) -> None:
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder) / f"x.{source}"
         WRITERS[source](path, rows)

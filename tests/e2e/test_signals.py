@@ -80,7 +80,7 @@ def stopped(shell, process, number, files):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("job", "sent"), thinned(JOBS, itertools.product([True, False], SIGNALS)))
-def test_a_signal_while_tasks_read(shell, fifos, job, sent):
+def test_a_signal_stops_a_job_while_tasks_read(shell, fifos, job, sent):
     """To the process alone, or to its group."""
     group, number = sent
     with shell.start("wordcount", *JOBS[job], *fifos) as process:
@@ -90,7 +90,7 @@ def test_a_signal_while_tasks_read(shell, fifos, job, sent):
 
 
 @pytest.mark.parametrize("number", some(SIGNALS, 0))
-def test_a_signal_while_workers_start(shell, fifos, number):
+def test_a_signal_stops_a_job_while_workers_start(shell, fifos, number):
     with shell.start("wordcount", *fifos, "-j", "2") as process:
         wait_for(lambda: len(shell.processes()) > 1)
         os.killpg(process.pid, number)
@@ -105,7 +105,7 @@ def answer(folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("turns", some([6, 60], 0))
-def test_a_signal_at_any_moment(shell, text, counted, turns):
+def test_a_signal_at_any_moment_leaves_a_consistent_state(shell, text, counted, turns):
     """The moments are drawn; what counts is what is left, for a job may also be through already."""
     moments = random.Random(7)
     shell.write("in", (text + b"\n") * 10)
@@ -138,7 +138,7 @@ def test_a_signal_at_any_moment(shell, text, counted, turns):
 
 
 @pytest.mark.slow
-def test_a_signal_while_nobody_reads_the_output(shell, text):
+def test_a_signal_stops_a_job_that_is_blocked_on_its_output(shell, text):
     shell.write("in", text * 2)
     with shell.start("wordcount", "-j", "2", "in") as process:
         wait_for(lambda: working(shell))
@@ -150,7 +150,7 @@ def test_a_signal_while_nobody_reads_the_output(shell, text):
 
 
 @pytest.mark.slow
-def test_a_request_to_end_that_comes_twice_as_timeout_sends_it(shell, fifos):
+def test_a_repeated_sigterm_stops_a_job_cleanly(shell, fifos):
     with shell.start("wordcount", *fifos, "-j", "2") as process:
         wait_for(lambda: fifos.opened())
         for _ in range(3):
@@ -171,7 +171,7 @@ def test_signals_that_were_ignored_stay_ignored(shell, text, counted):
 
 
 @pytest.mark.slow
-def test_children_that_the_system_reaps(shell, text, counted):
+def test_a_job_succeeds_with_sigchld_ignored(shell, text, counted):
     """A parent that ignores SIGCHLD hands that down; then nobody can wait for a worker."""
     shell.write("in", text)
     done = shell.run("wordcount", "-j", "2", "in", prefix=["env", "--ignore-signal=CHLD"])

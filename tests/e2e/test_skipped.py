@@ -72,7 +72,7 @@ def test_the_list_says_what_errors_would_say(shell):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("way", WAYS)
-def test_lines_of_json_in_several_files(shell, way):
+def test_skipped_json_lines_are_listed_with_file_and_line(shell, way):
     lines = ['{"k":1,"v":2}', "", '{"k":1,"v":"x"}', "[1]", '{"k":1}{"k":2}', '{"k":1,"v":4}'] * 200
     shell.write("a.jsonl", "\n".join(lines).encode())
     shell.write("b.jsonl.gz", gzip.compress("\n".join(lines).encode()))
@@ -109,7 +109,7 @@ def test_lines_of_json_in_several_files(shell, way):
     assert [{name: row[name] for name in ("file", "line", "reason", "text")} for row in found] == wanted
 
 
-def test_python_gets_the_list(shell, monkeypatch):
+def test_python_results_have_the_list_of_skipped_records(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.csv", rows_with_faults())
     shell.write("old.jsonl", b"")
@@ -130,7 +130,7 @@ def test_python_gets_the_list(shell, monkeypatch):
 
 
 @pytest.mark.slow
-def test_records_on_which_functions_fail(shell, monkeypatch):
+def test_records_on_which_functions_fail_are_listed(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x.txt", b"1\n2\nno\n4\n")
     shell.write("x.csv", b"k\n1\n0\n3,4\n0\n")

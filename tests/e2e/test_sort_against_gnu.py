@@ -221,7 +221,7 @@ def assert_same(ours: bytes, theirs: bytes, case: str) -> None:
 
 
 @pytest.mark.slow
-def test_the_first_seeds_and_the_kept_ones(shell):
+def test_sort_matches_gnu_on_fixed_and_regression_seeds(shell):
     for seed in range(30):
         Case(seed, shell, SHORT_RUN).check()
     for seed in kept_seeds("command"):
@@ -230,5 +230,5 @@ def test_the_first_seeds_and_the_kept_ones(shell):
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_new_seeds(shell, record_property):
+def test_sort_matches_gnu_on_new_seeds(shell, record_property):
     record_property("soak", soak(lambda seed: Case(seed, shell, LONG_RUN).check(), minutes=20))

@@ -31,7 +31,7 @@ sys.exit(main())
 
 
 @pytest.mark.slow
-def test_a_line_of_100_mb(shell):
+def test_a_100_mb_line_is_sorted_only_with_enough_memory(shell):
     lines = [b"x" * 100_000_000 + b"b", b"y", b"x" * 1000 + b"\0a", b"w"]
     shell.write("data", b"\n".join(lines))
     assert shell.run("sort", "-S", "64M", "-o", "data", "data").failed(2, "data", "--memory")
@@ -51,14 +51,14 @@ def test_an_input_survives_when_its_disk_has_no_room_for_the_output(shell, small
     assert os.listdir(small_disk) == ["data"] and (small_disk / "data").read_bytes() == text
 
 
-def test_a_full_directory_of_part_files(shell, small_disk):
+def test_a_full_output_disk_is_an_error_and_leaves_no_parts(shell, small_disk):
     shell.write("data", TEXT * 8)
     assert shell.run("sort", "-o", f"{small_disk}/out/", "--reducers", "2", "data").failed(2, "no space left")
     assert os.listdir(small_disk) == []
 
 
 @pytest.mark.parametrize("source", ["file", "pipe"])
-def test_a_full_temporary_directory(shell, small_disk, source):
+def test_a_full_temporary_directory_is_an_error_and_keeps_the_input(shell, small_disk, source):
     text = random.Random(1).randbytes(2_000_000).hex("\n", 20).encode()
     shell.write("data", text)
     words = "sort", "-S", "16M", "-j", "1", "-T", os.fspath(small_disk), "-o", "data"
@@ -69,7 +69,7 @@ def test_a_full_temporary_directory(shell, small_disk, source):
 
 
 @each_way
-def test_standard_output_is_full_or_closed(shell, way):
+def test_a_full_standard_output_fails_and_a_broken_pipe_does_not(shell, way):
     shell.write("data", TEXT)
     with open("/dev/full", "wb") as full:
         assert shell.run("sort", *way, "data", stdout=full).failed(2, "no space left", "standard output")
@@ -81,7 +81,7 @@ def test_standard_output_is_full_or_closed(shell, way):
 
 @pytest.mark.slow
 @each_way
-def test_killed_before_each_change_of_the_input_that_is_replaced(shell, tmp_path, way):
+def test_an_in_place_sort_is_atomic_under_kills(shell, tmp_path, way):
     shell.command = [sys.executable, "-P", "-c", KILLED]
     seen = set()
     for at in range(1, 30):

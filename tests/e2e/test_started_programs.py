@@ -75,7 +75,7 @@ def test_a_function_without_a_stream_has_no_terminal_and_no_pipe_of_ours(shell):
 
 
 @pytest.mark.slow
-def test_inline_in_a_program_gives_its_input_back(shell):
+def test_an_inline_job_restores_the_standard_input_of_its_program(shell):
     shell.write(
         "script.py",
         b"""
@@ -151,14 +151,14 @@ def fork_of_a_thread_ends_by(number):
 
 
 @pytest.mark.parametrize("start", [ends_by, fork_ends_by, fork_of_a_thread_ends_by])
-def test_what_a_function_starts_ends_by_signals(start):
+def test_subprocesses_of_a_function_can_be_ended_by_signals(start):
     numbers = [signal.SIGTERM, signal.SIGHUP]
     assert mr.from_items(numbers).map(start).collect(mr.Local(workers=1)) == [(-n, 0) for n in numbers]
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("method", "workers"), [("fork", "0"), ("fork", "1"), ("spawn", "0"), ("spawn", "1")])
-def test_a_pool_in_a_function_ends_and_nothing_is_said(shell, method, workers):
+def test_a_pool_in_a_function_shuts_down_silently(shell, method, workers):
     shell.write(
         "job.py",
         b"""
@@ -267,7 +267,7 @@ def test_a_daemon_ends_when_the_command_is_killed(shell, stop_worker):
     shell.sh("rm -r ../tmp/*")
 
 
-def test_a_daemon_ends_with_a_job_of_a_program_that_goes_on(tmp_path):
+def test_a_daemon_ends_with_its_job_while_the_program_keeps_running(tmp_path):
     def start(_):
         subprocess.run(f"cd {tmp_path}; setsid {SLEEPER}", shell=True, check=True)
         while not (tmp_path / "pid").exists():

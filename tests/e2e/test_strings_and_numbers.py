@@ -125,7 +125,7 @@ def test_results_are_those_of_polars(form):
             assert [one for one in pairs if not is_close(*one[:2])][:1] == [], computed[name]
 
 
-def test_conditions_and_keys_of_a_dictionary():
+def test_filters_and_keys_on_dictionary_columns_agree_with_polars():
     pl = pytest.importorskip("polars")
     frame = pl.DataFrame(generated(30, is_finite=False) * 200)
     frame.write_parquet("rows")
@@ -171,7 +171,7 @@ def test_hashes_never_change():
     assert values(rows, col("a").hash(7))[:7:6] == [4204908386784665312, 76453834837706151]
 
 
-def test_wide_types():
+def test_math_methods_work_on_wide_numeric_types():
     pa = pytest.importorskip("pyarrow")
     pq = pytest.importorskip("pyarrow.parquet")
     wide = {"u": pa.array([1 << 63, 9], pa.uint64()), "d": pa.array([Decimal("-1.5"), 9], pa.decimal128(38, 20))}

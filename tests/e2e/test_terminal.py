@@ -48,7 +48,7 @@ LOG = ["mrcore: log: a line of the log"] * 3
         (("run", "-j", "0", "job.py:Count", "x"), LOG + COUNTS),
     ],
 )
-def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, command, rows):
+def test_the_progress_line_never_mixes_with_results_or_logs_at_any_width(shell, monkeypatch, command, rows):
     monkeypatch.chdir(shell.folder)
     shell.write("x", TEXT)
     shell.write("job.py", JOB)
@@ -70,7 +70,7 @@ def test_results_and_log_stand_alone_whatever_the_width(shell, monkeypatch, comm
 @pytest.mark.parametrize(
     "command", [("wordcount", "-j", "2", "--split", "1", "x"), ("run", "-j", "1", "job.py:Count", "x")]
 )
-def test_so_they_do_with_workers(shell, command):
+def test_the_progress_line_never_mixes_with_results_or_logs_with_workers(shell, command):
     shell.write("x", TEXT)
     shell.write("job.py", JOB)
     status, text = typed(shell, 40, *command)
@@ -78,7 +78,7 @@ def test_so_they_do_with_workers(shell, command):
     assert "\rmrcore: " in text
 
 
-def test_what_functions_print_in_our_process_stands_alone(shell, monkeypatch):
+def test_the_progress_line_never_mixes_with_text_printed_inline(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x", b"a\nc\n")
     shell.write("job.py", JOB)
@@ -91,7 +91,7 @@ def test_what_functions_print_in_our_process_stands_alone(shell, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_tracebacks_and_errors_stand_alone(shell, workers):
+def test_the_progress_line_never_mixes_with_tracebacks_or_errors(shell, workers):
     shell.write("x", b"a\n")
     shell.write("job.py", JOB)
     status, text = typed(shell, 400, "run", "-j", workers, "job.py:Fails", "x")
@@ -103,7 +103,7 @@ def test_tracebacks_and_errors_stand_alone(shell, workers):
     assert not any("map 0 %" in row for row in rows)
 
 
-def test_reading_a_terminal_is_said_and_nothing_is_drawn_over_what_is_typed(shell):
+def test_reading_a_terminal_is_announced_and_typed_text_is_not_overdrawn(shell):
     status, text = typed(shell, 80, "wordcount", keys=b"b a\nb\n\x04")
     assert status == 0
     rows = seen(text, 80).rows
@@ -112,7 +112,7 @@ def test_reading_a_terminal_is_said_and_nothing_is_drawn_over_what_is_typed(shel
     assert "map" not in text
 
 
-def test_nothing_is_said_where_nothing_is_waited_for(shell, monkeypatch):
+def test_no_input_hint_is_shown_unless_the_terminal_is_read(shell, monkeypatch):
     monkeypatch.chdir(shell.folder)
     shell.write("x", TEXT)
     for command in (("wordcount", "x"), ("wordcount", "--dry-run")):
@@ -128,7 +128,7 @@ def test_a_job_without_text_input_does_not_say_that_it_reads_it(shell, monkeypat
     assert (status, seen(text, 80).rows) == (0, ["1       1"])
 
 
-def test_the_line_is_there_while_a_stream_is_awaited(shell):
+def test_the_progress_line_is_shown_while_waiting_for_a_stream(shell):
     """The stream ends only after the line was drawn."""
     reader, writer = os.pipe()
     with terminal(40) as (ours, theirs):

@@ -142,7 +142,7 @@ True True 0
 
 
 @pytest.mark.slow
-def test_a_program(shell):
+def test_definitions_of_a_program_behave_the_same_on_workers(shell):
     shell.write("program.py", (DEFINED + SCRIPT).encode())
     done = subprocess.run(
         [sys.executable, "program.py"],
@@ -173,7 +173,7 @@ def job(inputs):
 
 
 @pytest.mark.parametrize("workers", ["0", "1"])
-def test_a_job_file(shell, workers):
+def test_definitions_of_a_job_file_behave_the_same_on_workers(shell, workers):
     shell.write("job.py", (DEFINED + JOB).encode())
     shell.write("in", b"a\nb\n")
     done = shell.run("run", "job.py:job", "in", "-j", workers)
@@ -210,7 +210,7 @@ class Job(mr.MapReduce):
         (["beside.py"], 1, b"mrcore: a module was edited after the job started: %s/beside.py: rerun"),
     ],
 )
-def test_an_edit_during_the_job(shell, names, status, said):
+def test_a_source_edit_during_a_job_is_ignored_or_reported(shell, names, status, said):
     """The worker dies once, so that another one, which starts after the edit, does its work."""
     shell.write("job.py", ENDS.format(names=names, kill=True).encode())
     shell.write("beside.py", b"X = 1\n")

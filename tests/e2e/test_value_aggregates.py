@@ -46,7 +46,7 @@ def write(shell, visits):
 
 
 @pytest.mark.slow
-def test_the_same_bytes_however_it_runs(shell, visits):
+def test_value_aggregates_are_identical_in_every_execution_mode(shell, visits):
     write(shell, visits)
     job = ("aggregate", "--by", "page", "--agg", WHAT)
     found = [shell.run(*job, *way, "x.csv") for way in WAYS]
@@ -113,7 +113,7 @@ def test_files_of_both_tiers_are_the_same_bytes(shell, visits, monkeypatch, form
     assert parts[0] == parts[1]
 
 
-def test_columns_of_every_type(shell, monkeypatch):
+def test_value_aggregates_work_on_every_column_type(shell, monkeypatch):
     rng = random.Random(9)
     start = datetime.datetime(2026, 1, 31, 23, 59, 0, 250000)
     rows = []
@@ -155,7 +155,7 @@ def test_columns_of_every_type(shell, monkeypatch):
 
 
 @pytest.mark.parametrize("kind", ["int", "float", "decimal(2)"])
-def test_correlations_of_two_columns_of_one_type_without_nulls(tmp_path, kind):
+def test_correlation_is_correct_for_non_null_columns_of_one_type(tmp_path, kind):
     """These are the loops over ints: of a pair of columns, too, the squares are those of one."""
     pairs = [(-1, 5), (2, -3), (9, 7), (4, 4), (1 << 40, 1)]
     (tmp_path / "x.csv").write_text("k,x,y,same\n" + "".join(f"a,{x},{y},7\n" for x, y in pairs))
@@ -221,6 +221,6 @@ def test_a_list_that_is_too_long_says_so(shell):
         ("median:vv", "no column 'vv': did you mean 'v'"),
     ],
 )
-def test_refusals(shell, what, message):
+def test_invalid_value_aggregates_are_refused(shell, what, message):
     shell.write("x.csv", b"k,v\na,2\n")
     shell.run("aggregate", "--by", "k", "--agg", what, "x.csv").failed(2, message)

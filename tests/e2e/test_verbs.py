@@ -37,7 +37,7 @@ def printed(shell, corpus, *args):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "lower", "way"), thinned(TOKENIZERS, [False, True], WAYS.values()))
-def test_wordcount(shell, corpus, way, keys, lines_of, tokenizer, lower):
+def test_wordcount_matches_the_reference(shell, corpus, way, keys, lines_of, tokenizer, lower):
     wanted = keys(tokenizer, lower)
     assert printed(shell, corpus, "wordcount", *wanted.arguments(), *way) == lines_of(corpus.count(wanted))
 
@@ -57,7 +57,7 @@ def test_wordcount(shell, corpus, way, keys, lines_of, tokenizer, lower):
         itertools.product(["wordcount", "ngrams"], WAYS.values()),
     ),
 )
-def test_the_top_and_the_minimum(shell, corpus, keys, lines_of, chosen, how):
+def test_top_and_min_count_options_match_the_reference(shell, corpus, keys, lines_of, chosen, how):
     (options, limits) = chosen
     (verb, way) = how
     wanted = keys(n=(1, 2)) if verb == "ngrams" else keys("unicode", True)
@@ -66,7 +66,7 @@ def test_the_top_and_the_minimum(shell, corpus, keys, lines_of, chosen, how):
 
 
 @pytest.mark.parametrize(("top", "way"), thinned([1, 20], WAYS.values()))
-def test_top(shell, corpus, way, keys, lines_of, top):
+def test_top_matches_the_reference(shell, corpus, way, keys, lines_of, top):
     wanted = keys("ascii", True)
     expected = lines_of(corpus.count(wanted), top=top)
     assert printed(shell, corpus, "top", *wanted.arguments(), *way, str(top)) == expected
@@ -79,7 +79,7 @@ def test_top(shell, corpus, way, keys, lines_of, top):
         ["whitespace", "ascii", "unicode", "regex:[a-z]+|[0-9]"], [(1, 1), (1, 3), (3, 8), (64, 64)], [False, True]
     ),
 )
-def test_ngrams(shell, corpus, keys, lines_of, tokenizer, n, cross_lines):
+def test_ngrams_matches_the_reference(shell, corpus, keys, lines_of, tokenizer, n, cross_lines):
     wanted = keys(tokenizer, tokenizer == "ascii", n, cross_lines)
     expected = lines_of(corpus.count(wanted))
     way = list(WAYS.values())[(n[0] + n[1] + len(tokenizer) + cross_lines) % len(WAYS)]
@@ -88,7 +88,7 @@ def test_ngrams(shell, corpus, keys, lines_of, tokenizer, n, cross_lines):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "lower", "way"), thinned([*TOKENIZERS, "lines"], [False, True], WAYS.values()))
-def test_distinct(shell, corpus, way, keys, tokenizer, lower):
+def test_distinct_matches_the_reference(shell, corpus, way, keys, tokenizer, lower):
     wanted = keys(tokenizer, lower, of_lines=tokenizer == "lines")
     count = len(corpus.count(wanted))
     assert printed(shell, corpus, "distinct", *wanted.arguments(), *way) == b"%d\n" % count
@@ -99,7 +99,7 @@ def test_distinct(shell, corpus, way, keys, tokenizer, lower):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("tokenizer", "counts", "way"), thinned(TOKENIZERS, [False, True], WAYS.values()))
-def test_index(shell, corpus, way, keys, tokenizer, counts):
+def test_index_matches_the_reference(shell, corpus, way, keys, tokenizer, counts):
     wanted = keys(tokenizer, tokenizer in ("ascii", "unicode"))
     options = [*wanted.arguments(), *["--counts"] * counts]
     assert printed(shell, corpus, "index", *options, *way) == corpus.index_lines(wanted, counts)
@@ -135,7 +135,7 @@ def test_one_file_and_standard_output_are_the_same(shell, corpus, way, verb):
         itertools.product(WAYS.values(), [["empty"], ["empty", "/dev/null"], ["-"]]),
     ),
 )
-def test_no_input_bytes_at_all(shell, how, verb):
+def test_every_verb_accepts_empty_input(shell, how, verb):
     way, paths = how
     args = ("top", *way, "3") if verb == "top" else (verb, *way)
     shell.write("empty", b"")
@@ -158,7 +158,7 @@ def test_json_has_the_result_of_the_verbs_whose_result_is_short(shell, corpus, w
 
 
 @pytest.mark.parametrize("verb", ["wordcount", "index", "distinct"])
-def test_json_about_an_output(shell, corpus, verb):
+def test_the_json_report_lists_outputs_verb_and_counters(shell, corpus, verb):
     about = json.loads(printed(shell, corpus, verb, "--json", "-j", "0", "-o", "out"))
     assert about["outputs"] == (["out"] if verb == "distinct" else ["out/part-00000"])
     assert about["job"]["verb"] == verb

@@ -71,7 +71,7 @@ print(pids())
 
 
 @pytest.mark.slow
-def test_a_job_that_failed_leaves_processes_behind_that_are_sound(program):
+def test_a_failed_job_leaves_its_workers_reusable(program):
     (error,), result = program("""
 def fail(line):
     raise ValueError("mine")
@@ -86,7 +86,7 @@ print(sum(count for _, count in mr.run(Words, "in", executor=LOCAL, split="5K").
 
 
 @pytest.mark.slow
-def test_two_jobs_at_once_from_two_threads(program):
+def test_two_threads_can_run_jobs_concurrently(program):
     results = program("""
 found = {}
 def work(number):
@@ -103,7 +103,7 @@ print(found[0] == found[1])
 
 
 @pytest.mark.slow
-def test_a_module_that_is_edited_between_two_jobs(program, shell):
+def test_a_module_edited_between_jobs_is_reloaded(program, shell):
     shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
     assert program("""
 import importlib
@@ -115,7 +115,7 @@ print(once(mine.answer))
 
 
 @pytest.mark.slow
-def test_another_directory_and_other_variables(program, shell):
+def test_a_later_job_sees_a_changed_directory_and_environment(program, shell):
     (shell.folder / "deeper").mkdir()
     shell.write("deeper/one", b"two\n")
     here = str(shell.folder)
@@ -164,7 +164,7 @@ print(pids())
 
 
 @pytest.mark.slow
-def test_a_module_that_many_warm_processes_have_loaded_is_edited(program, shell):
+def test_a_module_edit_takes_effect_with_many_warm_workers(program, shell):
     """More of them than a task has attempts."""
     shell.write("mine.py", b"ANSWER = 1\ndef answer(line):\n    return ANSWER\n")
     assert program("""
@@ -179,7 +179,7 @@ print(many())
 
 
 @pytest.mark.slow
-def test_threads_and_variables_that_functions_leave_are_not_the_next_jobs(program):
+def test_threads_and_variables_of_functions_do_not_leak_into_the_next_job(program):
     assert program("""
 def leave(line):
     threading.Thread(target=time.sleep, args=(60,), daemon=True).start()
@@ -194,7 +194,7 @@ print([before == once(found), before[1]])
 
 
 @pytest.mark.slow
-def test_a_umask_a_handler_and_a_priority_that_functions_leave_are_not_the_next_jobs(program):
+def test_umask_signal_handlers_and_priority_do_not_leak_into_the_next_job(program):
     assert program("""
 import resource, signal
 def state():

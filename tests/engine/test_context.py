@@ -62,7 +62,7 @@ def test_notes_are_text_that_fits(ctx, told):
     assert told == [("log", "x" * TEXT_MAX), ("log", "a\\ud800"), ("status", "5")]
 
 
-def test_input_is_where_the_record_at_work_begins(ctx):
+def test_the_context_input_is_the_start_of_the_current_record(ctx):
     at = [0]
     assert ctx.input.file is None
     ctx.open(b"caf\xe9", lambda: at[0])

@@ -14,7 +14,7 @@ from mrcore.engine.record_page import PATH_BYTES_MAX, RECORD_PAGE_BYTES, RecordP
 
 @each("path", [b"a", b"\xff\0\n", b"x" * PATH_BYTES_MAX])
 @each("offset", [0, 1, (1 << 63) - 1])
-def test_the_record_at_work_is_read(path, offset):
+def test_the_current_record_is_read_from_the_page(path, offset):
     buffer = bytearray(RECORD_PAGE_BYTES)
     page = RecordPage(buffer)
     other = RecordPage(buffer)
@@ -47,7 +47,7 @@ def test_a_file_without_a_name_has_no_records():
 
 
 @each("size", [0, RECORD_PAGE_BYTES - 1, RECORD_PAGE_BYTES + 1])
-def test_a_page_of_another_size_is_none(size):
+def test_a_page_of_the_wrong_size_is_refused(size):
     with pytest.raises(AssertionError):
         RecordPage(bytearray(size))
 
@@ -58,7 +58,7 @@ def test_a_page_of_another_size_is_none(size):
     size=st.one_of(st.integers(0, RECORD_PAGE_BYTES + 5), st.integers(0, (1 << 32) - 1)),
     rest=st.binary(max_size=100),
 )
-def test_whatever_is_on_the_page_reading_it_gives_a_record_or_none(state, offset, size, rest):
+def test_arbitrary_page_contents_give_a_record_or_none(state, offset, size, rest):
     numbers = state.to_bytes(8, "little") + offset.to_bytes(8, "little") + size.to_bytes(4, "little")
     bytes_of_page = (numbers + rest).ljust(RECORD_PAGE_BYTES, b"\xee")
     found = RecordPage(bytearray(bytes_of_page)).read()
@@ -68,7 +68,7 @@ def test_whatever_is_on_the_page_reading_it_gives_a_record_or_none(state, offset
         assert found is None
 
 
-def test_the_parent_reads_what_a_killed_process_was_at():
+def test_the_parent_reads_the_current_record_of_a_killed_process():
     with mmap.mmap(-1, 2 * RECORD_PAGE_BYTES) as shared:
         with memoryview(shared)[RECORD_PAGE_BYTES:] as second:
             page = RecordPage(second)
@@ -83,7 +83,7 @@ def test_the_parent_reads_what_a_killed_process_was_at():
         assert not any(shared[:RECORD_PAGE_BYTES])
 
 
-def test_the_offsets_of_one_path():
+def test_record_offsets_are_selected_by_path():
     records = {(b"a", 1), (b"a", 5), (b"b", 2)}
     assert offsets_of(b"a", records) == {1, 5}
     assert offsets_of(b"b", tuple(records)) == {2}

@@ -32,7 +32,7 @@ def test_a_spec_comes_back_equal(spec):
     assert encode_spec(decode_spec(encode_spec(spec))) == encode_spec(spec)
 
 
-def test_what_a_spec_is_asked_for():
+def test_a_spec_exposes_its_spans_code_and_source():
     spec = python_map_spec(CODE, SPANS)
     assert (spec.spans, spec.code, map_spec(SPANS).code) == (SPANS, CODE, None)
     assert (reduce_spec().spans, reduce_spec().source) == ((), RunSource())

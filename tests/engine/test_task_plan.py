@@ -51,13 +51,13 @@ def test_modules_are_imported_from_where_the_program_was_written(path, tmp_path,
     assert sys.path == [os.fsdecode(place) for place in code.places]
 
 
-def test_the_current_directory_is_a_place_by_its_name(path, tmp_path, monkeypatch):
+def test_the_current_directory_is_recorded_as_an_absolute_import_path(path, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     sys.path.insert(0, "")
     assert write_program(path, Program((("map", abs),))).places[0] == os.fsencode(tmp_path)
 
 
-def test_the_places_of_the_callers_own_process_stay_as_they_are_written(path):
+def test_import_paths_of_the_calling_process_stay_unchanged(path):
     sys.path.insert(0, "")
     before = list(sys.path)
     read_program(write_program(path, Program((("map", abs),))))
@@ -75,7 +75,7 @@ def test_a_damaged_file_is_not_run(path, damage):
         read_program(code)
 
 
-def test_what_cannot_travel_leaves_no_file(path):
+def test_an_unpicklable_program_leaves_no_file(path):
     with pytest.raises(SerializationError, match="cannot be pickled: the job"):
         write_program(path, Program((("map", (x for x in ()).send),)))
     assert not os.path.exists(path)

@@ -60,7 +60,7 @@ def test_lines_alone_are_the_same_file_for_any_split_and_workers(examples, corpu
             assert (shell.folder / "found").read_bytes() == text
 
 
-def test_a_file_whose_name_is_not_utf8(examples, shell):
+def test_grep_reads_a_file_whose_name_is_not_utf8(examples, shell):
     shell.write(b"\xff.txt", b"one\ntwo\n")
     job = examples.load("grep").Grep("w")
     assert list(mr.run(job, b"\xff.txt").read()) == [(b"\xff.txt", b"two")]

@@ -22,7 +22,7 @@ def test_each_word_has_its_files_once_and_sorted(examples, corpus):
     assert {len(files) for files in found.values()} >= {1, 2, 3}
 
 
-def test_the_aggregate_keeps_what_it_promises(examples, corpus, shell):
+def test_the_index_aggregate_passes_verification(examples, corpus, shell):
     import mrcore as mr
 
     result = mr.run(examples.load("inverted_index").InvertedIndex, "books", verify=True)
@@ -38,5 +38,5 @@ def test_the_command_prints_words_and_lists(examples, corpus):
     assert [ast.literal_eval(files.decode()) for _, files in found] == [index[word] for word in sorted(index)]
 
 
-def test_standard_input_is_called_by_its_dash(examples, corpus):
+def test_standard_input_is_listed_as_a_dash(examples, corpus):
     assert examples.piped("inverted_index.py", b"one two\r\none") == b"one\t['-']\ntwo\t['-']\n"

@@ -51,7 +51,7 @@ def test_the_built_in_join_has_the_same_pairs(examples, tables):
     assert pairs.collect(mr.Inline()) == expected(*tables)
 
 
-def test_a_left_file_that_is_not_there_is_said(examples, tables):
+def test_a_missing_left_file_is_reported(examples, tables):
     with pytest.raises(mr.UserCodeError, match=r"FileNotFoundError: the left file of the join: lfet\.tsv"):
         mr.run(examples.load("join").Join("lfet.tsv"), INPUTS, executor=mr.Inline())
 

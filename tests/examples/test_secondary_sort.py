@@ -33,7 +33,7 @@ def expected(visits):
 
 
 @pytest.mark.slow
-def test_pauses_of_each_visitor(examples, visits):
+def test_the_job_finds_the_pauses_of_each_visitor(examples, visits):
     result = examples.same_in_all_ways(examples.load("secondary_sort").Pauses(), INPUTS)
     pairs = list(result.read())
     assert sorted(pairs, key=lambda pair: (pair[0][0].encode(), pair[0][1])) == expected(visits)

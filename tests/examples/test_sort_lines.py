@@ -40,7 +40,7 @@ def test_the_command_and_a_pipe_print_the_same(examples, corpus):
 
 
 @pytest.mark.slow
-def test_more_than_memory_holds_is_the_same_bytes(examples, shell):
+def test_input_larger_than_memory_sorts_to_the_same_bytes(examples, shell):
     rng = random.Random(3)
     lines = [b"%08x %s" % (rng.getrandbits(20), rng.randbytes(20).hex().encode()) for _ in range(150_000)]
     shell.write("large", b"\n".join(lines))

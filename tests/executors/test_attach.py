@@ -16,5 +16,5 @@ DISK = st.none() | st.tuples(st.binary(), st.none() | COUNT, st.text())
         Attach, st.binary(), st.binary(), st.binary(), st.text(), COUNT, COUNT, DISK, COUNT, st.binary(), st.binary()
     )
 )
-def test_an_attach_comes_back(attach):
+def test_an_attach_message_round_trips(attach):
     assert decode_attach(encode_attach(attach)) == attach

@@ -59,7 +59,7 @@ def test_an_error_of_users_code_never_shows_the_frames_of_the_engine():
 
 
 @each("name", ["", "shown", "TYPE_CHECKING", "NoSuchError", "annotations"])
-def test_a_defect_is_called_one(name):
+def test_a_bug_is_reported_as_an_internal_error(name):
     error = error_of(name, "IndexError: 3", "trace")
     assert type(error) is MrcoreError
     assert "internal error in a task: IndexError: 3" in str(error)

@@ -65,7 +65,7 @@ def input_of(folder, outcome):
     return InputFile(outcome.output, outcome.output_bytes, outcome.output_check, ())
 
 
-def test_what_was_written_is_described_as_it_is(folder):
+def test_an_outcome_has_the_size_and_checksum_of_its_output(folder):
     outcome = run(folder, start_of(folder, map_spec(folder), 3))
     assert outcome.failure is None
     assert outcome.output == "p0.0.0.3"
@@ -81,7 +81,7 @@ def test_attempts_of_a_task_describe_the_same_bytes(folder):
     assert sorted(os.listdir(os.path.join(folder, b"out"))) == [b"p0.0.0.0", b"p0.0.0.1"]
 
 
-def test_inputs_are_read_in_task_order_however_they_are_told(folder):
+def test_inputs_are_read_in_task_order_whatever_order_they_arrive_in(folder):
     outcomes = run_maps(folder, 12)
     files = [input_of(folder, outcome) for outcome in outcomes]
     merged = [
@@ -92,7 +92,7 @@ def test_inputs_are_read_in_task_order_however_they_are_told(folder):
     assert merged[0].output_check == merged[1].output_check
 
 
-def test_counters_of_functions_are_told_beside_the_result(folder):
+def test_user_counters_are_reported_with_the_result(folder):
     def counts(record, ctx):
         ctx.counter("lines").add()
         yield record, 1
@@ -102,7 +102,7 @@ def test_counters_of_functions_are_told_beside_the_result(folder):
     assert msgspec.msgpack.decode(outcome.result, type=TaskResult).counters == ()
 
 
-def test_records_to_pass_over_are_passed_over(folder):
+def test_records_marked_to_skip_are_skipped(folder):
     def picky(record, ctx):
         if record == b"c":
             raise ValueError(record)
@@ -121,7 +121,7 @@ def test_records_to_pass_over_are_passed_over(folder):
     assert os.listdir(os.path.join(folder, b"out")) == [b"p0.0.0.0"]
 
 
-def test_what_is_not_there_is_the_inputs_fault(folder):
+def test_a_missing_file_is_classified_as_bad_input(folder):
     outcome = run(folder, start_of(folder, map_spec(folder, b"missing")))
     assert (outcome.failure, outcome.error) == (FailureClass.BAD_INPUT, "InputError")
     assert outcome.text.endswith("missing: no such file or directory")
@@ -184,7 +184,7 @@ def test_texts_fit_into_a_message(folder, monkeypatch):
     assert len(outcome.text) <= TEXT_MAX
 
 
-def test_one_that_was_stopped_leaves_no_file(folder):
+def test_a_stopped_attempt_leaves_no_file(folder):
     start = start_of(folder, map_spec(folder))
     for name in (b"p0.0.0.0", b"p0.0.0.0.merge-1", b"p0.0.0.1", b"p0.0.0.01"):
         open(os.path.join(folder, b"out", name), "wb").close()
@@ -192,7 +192,7 @@ def test_one_that_was_stopped_leaves_no_file(folder):
     assert sorted(os.listdir(os.path.join(folder, b"out"))) == [b"p0.0.0.01", b"p0.0.0.1"]
 
 
-def test_removing_says_how_many_bytes_that_were(folder):
+def test_removal_returns_the_number_of_bytes_freed(folder):
     path = os.path.join(folder, b"out", b"p0.0.0.0")
     assert remove_output(path) == 0
     for name, size in ((path, 7), (path + b".merge-0", 5)):

@@ -35,12 +35,12 @@ def changed(statement):
 
 
 @each("left", LEFT)
-def test_what_is_left_shows(left):
+def test_leftover_process_state_is_detected(left):
     nothing_to_change = left == "processors" and len(os.sched_getaffinity(0)) == 1
     assert len(changed(LEFT[left])) == (not nothing_to_change)
 
 
-def test_nothing_left_and_the_soft_limit_of_data_do_not_show():
+def test_a_clean_run_and_a_soft_data_limit_do_not_count_as_changed_state():
     assert changed("pass") == []
     hard = "resource.getrlimit(resource.RLIMIT_DATA)[1]"
     assert changed(f"resource.setrlimit(resource.RLIMIT_DATA, (1 << 30, {hard}))") == []

@@ -21,7 +21,7 @@ def started(count=4):
     return child
 
 
-def test_all_below_a_process_is_killed_and_what_is_spared_is_not():
+def test_all_descendants_are_killed_except_the_spared_ones():
     with started() as child:
         spared = below(child.pid)[0]
         kill_below(child.pid, {spared})
@@ -31,7 +31,7 @@ def test_all_below_a_process_is_killed_and_what_is_spared_is_not():
         child.kill()
 
 
-def test_a_command_ends_what_it_started_and_not_what_was_there():
+def test_a_command_kills_only_the_processes_that_it_started():
     code = (
         "import os, subprocess, sys\nfrom mrcore.executors.process_tree import adopt_all\n"
         "before = subprocess.Popen(['sleep', '30'])\nend = adopt_all()\n"
@@ -43,13 +43,13 @@ def test_a_command_ends_what_it_started_and_not_what_was_there():
     assert (done.stdout, done.stderr) == (b"None none is left\n", b"")
 
 
-def test_a_signal_to_one_that_is_gone_is_no_error():
+def test_signalling_an_exited_process_is_not_an_error():
     with subprocess.Popen(["true"]) as child:
         child.wait()
     process_tree.kill([child.pid])
 
 
-def test_where_the_system_does_not_say_who_is_there_nobody_is_found(monkeypatch):
+def test_no_process_is_killed_if_children_cannot_be_listed(monkeypatch):
     monkeypatch.setattr(process_tree.resources, "children", lambda pid: [])
     with subprocess.Popen(["sleep", "30"]) as child:
         kill_below(os.getpid())

@@ -30,7 +30,7 @@ def run(tmp_path):
     return run_program
 
 
-def test_what_is_printed_goes_to_the_file_and_then_to_where_it_went_before(run):
+def test_printed_text_goes_to_the_log_until_the_streams_are_restored(run):
     here, there = run("""
 print("before", file=sys.stderr)
 log.direct(path)
@@ -42,7 +42,7 @@ print("after", file=sys.stderr)
     assert sorted(there.split()) == [b"err", b"out", b"raw", b"shell"]
 
 
-def test_each_range_is_what_was_printed_between_two_looks(run):
+def test_each_log_range_covers_the_text_printed_since_the_previous_one(run):
     _, there = run("""
 log.direct(path)
 places = [log.position()]
@@ -54,7 +54,7 @@ assert places == [0, 5, 5, 10], places
     assert there == b"firstthird"
 
 
-def test_a_log_is_gone_on_with(run, tmp_path):
+def test_an_existing_log_is_appended_to(run, tmp_path):
     (tmp_path / "log").write_bytes(b"earlier\n")
     _, there = run("log.direct(path)\nassert log.position() == 8\nprint('later')\nlog.direct(b'')")
     assert there == b"earlier\nlater\n"

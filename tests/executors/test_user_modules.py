@@ -18,7 +18,7 @@ def module(tmp_path, monkeypatch):
     sys.modules.pop("module_of_mine", None)
 
 
-def test_an_edit_shows_from_the_last_look_on(module):
+def test_a_module_edit_is_detected_once_the_module_was_recorded(module):
     modules = UserModules()
     modules.note()
     assert not modules.are_edited()
@@ -31,7 +31,7 @@ def test_an_edit_shows_from_the_last_look_on(module):
     assert modules.are_edited()
 
 
-def test_one_that_is_removed_was_edited(module):
+def test_a_deleted_module_counts_as_edited(module):
     importlib.import_module("module_of_mine")
     modules = UserModules()
     modules.note()
@@ -39,7 +39,7 @@ def test_one_that_is_removed_was_edited(module):
     assert modules.are_edited()
 
 
-def test_one_below_the_folder_that_python_was_installed_in_is_not_installed(module, monkeypatch):
+def test_a_user_module_below_the_python_prefix_does_not_count_as_installed(module, monkeypatch):
     monkeypatch.setattr(sys, "prefix", str(module.parent))
     monkeypatch.setattr(sys, "base_prefix", str(module.parent))
     importlib.import_module("module_of_mine")

@@ -134,7 +134,7 @@ def wait_for_end(process):
     assert not process.is_alive()
 
 
-def test_it_says_who_it_is_and_that_it_lives(boss):
+def test_a_worker_registers_and_sends_heartbeats(boss):
     said = boss.register()
     assert (said.worker, said.generation, said.slots, said.memory_bytes) == ("w7", 0, 1, MEMORY)
     beats = [boss.hear(wire.Heartbeat) for _ in range(3)]
@@ -156,7 +156,7 @@ def test_attempts_are_run_one_after_the_other(boss, folder):
     assert [boss.answer().attempt for _ in attempts] == attempts
 
 
-def test_a_failure_is_told_with_its_words(boss, folder):
+def test_a_failure_is_reported_with_its_message(boss, folder):
     def fails(record, ctx):
         raise ValueError(record)
 
@@ -167,7 +167,7 @@ def test_a_failure_is_told_with_its_words(boss, folder):
     assert said.user_traceback.endswith("ValueError: b'a b a'")
 
 
-def test_what_functions_say_and_print_is_told_and_where_it_stands(folder, process, tmp_path):
+def test_notes_and_log_ranges_of_functions_are_reported(folder, process, tmp_path):
     def talks(record, ctx):
         if record == b"c" and ctx.input.offset == 6:
             ctx.log("said")
@@ -189,7 +189,7 @@ def test_what_functions_say_and_print_is_told_and_where_it_stands(folder, proces
     assert (tmp_path / "log").read_bytes() == b"printed\n" * 2
 
 
-def test_one_that_is_not_wanted_any_more_is_stopped_and_its_file_removed(boss, folder):
+def test_a_cancelled_attempt_is_stopped_and_its_file_removed(boss, folder):
     boss.register()
     attempt = boss.start(sleepy(folder))
     boss.hear(wire.AttemptNoted)
@@ -202,7 +202,7 @@ def test_one_that_is_not_wanted_any_more_is_stopped_and_its_file_removed(boss, f
     assert isinstance(boss.answer(), wire.AttemptFinished)
 
 
-def test_one_that_missed_the_signal_is_interrupted_again(boss, folder):
+def test_an_attempt_that_missed_the_signal_is_interrupted_again(boss, folder):
     """As it is missed by a system call that begins just behind it."""
 
     def deaf_for_a_moment(record, ctx):
@@ -220,7 +220,7 @@ def test_one_that_missed_the_signal_is_interrupted_again(boss, folder):
     assert boss.answer().failure == FailureClass.CANCELLED
 
 
-def test_one_that_has_not_begun_is_stopped_too(boss, folder):
+def test_an_attempt_can_be_cancelled_before_it_starts(boss, folder):
     boss.register()
     running = boss.start(sleepy(folder))
     waiting = boss.start(map_spec(folder), 1)
@@ -232,7 +232,7 @@ def test_one_that_has_not_begun_is_stopped_too(boss, folder):
     ]
 
 
-def test_one_waits_until_all_of_its_inputs_are_known(boss, folder):
+def test_an_attempt_waits_until_all_its_inputs_are_known(boss, folder):
     boss.register()
     for task in range(2):
         boss.start(map_spec(folder), task)
@@ -249,7 +249,7 @@ def test_one_waits_until_all_of_its_inputs_are_known(boss, folder):
         assert file.read() == b"a\t400\nb\t200\nc\t200\n"
 
 
-def test_one_that_waits_for_inputs_is_stopped(boss, folder):
+def test_an_attempt_waiting_for_inputs_can_be_cancelled(boss, folder):
     boss.register()
     attempt = boss.start(reduce_spec(memory=MEMORY), total=2)
     boss.say(wire.CancelAttempt(attempt, 5, CancelReason.TWIN_COMMITTED))
@@ -257,7 +257,7 @@ def test_one_that_waits_for_inputs_is_stopped(boss, folder):
     assert (said.attempt, said.failure) == (attempt, FailureClass.CANCELLED)
 
 
-def test_words_about_attempts_that_nobody_knows_change_nothing(boss, folder):
+def test_messages_about_unknown_attempts_are_ignored(boss, folder):
     boss.register()
     stranger = AttemptId("p0", 0, 99, 0)
     boss.say(wire.CancelAttempt(stranger, 5, CancelReason.TWIN_COMMITTED), wire.AddInputs(stranger, 5, ()))
@@ -295,7 +295,7 @@ def test_a_worker_whose_lease_is_lost_ends(boss, folder, process):
     wait_for_end(process)
 
 
-def test_a_worker_does_not_work_for_one_who_does_not_hold_its_token(folder, process):
+def test_a_worker_refuses_a_coordinator_without_its_token(folder, process):
     class Liar(Boss):
         def _shake_hands(self):
             self.peer.sendall(os.urandom(200))

@@ -47,7 +47,7 @@ def attach(folder, process):
     process.attach(Attach(folder, folder, b"t" * 32, "w1", 1, 1 << 20, None, 1, b"", os.getcwdb()))
 
 
-def test_one_lives_until_it_is_closed(process):
+def test_a_worker_lives_until_it_is_closed(process):
     assert process.is_alive()
     assert process.pid in resources.children(os.getpid())
     process.close()
@@ -55,7 +55,7 @@ def test_one_lives_until_it_is_closed(process):
     assert not os.path.exists(f"/proc/{process.pid}")
 
 
-def test_one_does_not_know_the_token_of_a_cluster(monkeypatch):
+def test_a_worker_does_not_know_the_cluster_token(monkeypatch):
     monkeypatch.setenv("MRCORE_TOKEN", "mrcore-join-")
     monkeypatch.setenv("MRCORE_TOKEN_FILE", "a name")
     made = WorkerProcess()
@@ -66,7 +66,7 @@ def test_one_does_not_know_the_token_of_a_cluster(monkeypatch):
     assert (b"MRCORE_TOKEN_FILE" in names, b"MRCORE_TOKEN" in names) == (True, False)
 
 
-def test_one_ends_when_its_parent_lets_go_of_the_socket(process):
+def test_a_worker_exits_when_its_parent_closes_the_socket(process):
     wait(lambda: is_ready(process))
     process.control.close()
     wait(lambda: not process.is_alive())
@@ -81,7 +81,7 @@ def test_one_ends_when_its_parent_lets_go_of_the_socket(process):
         (signal.SIGRTMIN + 2, f"killed by signal {signal.SIGRTMIN + 2}: see the job's log"),
     ],
 )
-def test_the_end_of_one_is_noticed_and_explained(process, number, said):
+def test_a_worker_exit_is_detected_and_explained(process, number, said):
     wait(lambda: is_ready(process))
     os.kill(process.pid, number)
     assert select.select([process.pidfd], [], [], 10)[0]
@@ -107,7 +107,7 @@ def test_signals_to_the_whole_group_are_the_coordinators_to_handle(process, tmp_
     assert process.is_alive()
 
 
-def test_one_is_free_again_when_a_coordinator_lets_it_go(process, tmp_path):
+def test_a_worker_is_free_again_when_its_coordinator_releases_it(process, tmp_path):
     folder = os.fsencode(tmp_path)
     process.control.setblocking(True)
     process.control.settimeout(10)
@@ -118,7 +118,7 @@ def test_one_is_free_again_when_a_coordinator_lets_it_go(process, tmp_path):
         assert process.control.recv(len(FREE)) in (FREE, b"")
 
 
-def test_one_that_is_stopped_is_known(process):
+def test_a_suspended_worker_is_detected(process):
     assert not process.is_stopped()
     os.kill(process.pid, signal.SIGSTOP)
     wait(process.is_stopped)
@@ -127,7 +127,7 @@ def test_one_that_is_stopped_is_known(process):
     assert not os.path.exists(f"/proc/{process.pid}")
 
 
-def test_what_stands_on_its_page_is_read_when_it_is_dead(process):
+def test_the_record_page_of_a_dead_worker_can_be_read(process):
     assert process.record() is None
     RecordPage(process._channel.page).open(b"/data/in", 17)
     process.kill()
@@ -158,7 +158,7 @@ def test_a_module_in_the_current_directory_cannot_pose_as_ours(tmp_path, monkeyp
         made.close()
 
 
-def test_a_system_without_room_for_one_leaves_no_descriptor(monkeypatch):
+def test_a_worker_start_that_lacks_resources_leaks_no_descriptor(monkeypatch):
     def refuse(*args, **options):
         raise BlockingIOError(11, "Resource temporarily unavailable")
 
@@ -171,7 +171,7 @@ def test_a_system_without_room_for_one_leaves_no_descriptor(monkeypatch):
 
 
 @pytest.mark.parametrize("marked_as", ["maker", "clone"])
-def test_a_clone_of_which_its_dead_maker_did_not_tell_is_killed(process, marked_as):
+def test_a_clone_that_its_dead_parent_never_reported_is_killed(process, marked_as):
     """A clone has the mark of its maker, until it takes its own."""
     channel = worker_process.WorkerChannel()
     mark = {"maker": process._channel.mark, "clone": channel.mark}[marked_as]
@@ -184,7 +184,7 @@ def test_a_clone_of_which_its_dead_maker_did_not_tell_is_killed(process, marked_
 
 
 @pytest.mark.parametrize("gone", ["_memory_file", "pidfd_open"])
-def test_one_works_where_the_system_has_no_shared_pages_or_descriptors_of_processes(monkeypatch, gone):
+def test_a_worker_runs_without_shared_pages_or_process_descriptors(monkeypatch, gone):
     monkeypatch.setattr(worker_process, gone, lambda *args: -1)
     made = WorkerProcess()
     try:
@@ -196,7 +196,7 @@ def test_one_works_where_the_system_has_no_shared_pages_or_descriptors_of_proces
         made.close()
 
 
-def test_a_worker_whose_parent_is_not_who_it_says_ends_at_once():
+def test_a_worker_with_an_unexpected_parent_exits_at_once():
     command = [sys.executable, "-P", "-m", "mrcore.executors.worker", "0", "-1", "1", "0"]
     env = {**os.environ, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
     done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, timeout=20, check=False, env=env)

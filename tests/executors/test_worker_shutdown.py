@@ -17,7 +17,7 @@ def in_a_process_without_children(scenario):
     return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]) == 0
 
 
-def test_the_oldest_dead_are_let_go_beyond_a_number(monkeypatch):
+def test_the_oldest_zombie_children_are_reaped_beyond_a_limit(monkeypatch):
     monkeypatch.setattr(worker_shutdown, "CHILDREN_MAX", 6)
 
     def scenario():

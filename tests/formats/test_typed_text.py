@@ -97,14 +97,14 @@ def test_values_of_a_column_that_is_of_any_type_come_back(path, elements, kind):
         (("\udc80", 1), b"\\:'\\\\udc80'\t1"),
     ],
 )
-def test_what_a_line_looks_like(path, element, text):
+def test_each_element_is_written_as_the_expected_line(path, element, text):
     types = write(path, [element], 2)
     with open(path, "rb") as file:
         assert file.read() == text + b"\n"
     assert typed(parse_line(text, types)) == typed(element)
 
 
-def test_another_type_than_the_columns_is_behind_a_mark(path):
+def test_a_value_of_another_type_than_its_column_gets_a_marker_prefix(path):
     elements = [(value, 0) for value in ["a", b"a", 1, "\\:1", 1.5, None, (1, 2), {1}]]
     assert write(path, elements, 2) == ("str", "int")
     with open(path, "rb") as file:
@@ -150,7 +150,7 @@ def test_text_is_written_as_it_is(path, lines, binary):
     ],
     ids=str,
 )
-def test_what_is_no_line_of_the_text_is_refused(path, elements, said):
+def test_an_element_that_cannot_be_a_text_line_is_refused(path, elements, said):
     with pytest.raises(YieldError, match=said):
         write(path, elements, 1)
 
@@ -165,7 +165,7 @@ def test_lines_that_version_1_wrote_read_the_same(path):
 
 
 @each("text", string.printable + "\0\udc80\u2028")
-def test_every_letter_behind_a_backslash_and_a_mark(path, text):
+def test_any_character_after_a_backslash_or_marker_round_trips(path, text):
     for value in (f"\\{text}", f"\\:{text}", f"\\!{text}", text * 3):
         elements = [(value, value.encode("utf-8", "surrogateescape")), ("", b"")]
         assert list(read_typed(path, write(path, elements, 2))) == elements
@@ -182,7 +182,7 @@ BAD = {
 
 
 @each("name", BAD)
-def test_lines_that_were_not_written_so(path, name):
+def test_malformed_lines_are_reported_as_corruption(path, name):
     line, types = BAD[name]
     good = {"str": b"ok", "int": b"1", "float": b"1.5", "literal": b"[]", None: b"1"}
     first = b"\t".join(good[kind] for kind in types) + b"\n"
@@ -192,6 +192,6 @@ def test_lines_that_were_not_written_so(path, name):
         list(read_typed(path, types))
 
 
-def test_a_part_that_is_not_there(path):
+def test_a_missing_part_is_an_input_error(path):
     with pytest.raises(InputError, match="no such file"):
         list(read_typed(path + b"-none", ("str",)))

@@ -33,7 +33,7 @@ def check(seed: int, folder: Path, database) -> str:
     return compared.outcome
 
 
-def test_kept_seeds_and_the_first_ones(tmp_path):
+def test_queries_match_duckdb_on_fixed_and_regression_seeds(tmp_path):
     database = connect()
     outcomes = [check(seed, tmp_path, database) for seed in (*range(FIRST_SEEDS), *KEPT)]
     assert outcomes.count("rows") > len(outcomes) / 2
@@ -41,7 +41,7 @@ def test_kept_seeds_and_the_first_ones(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_new_seeds(tmp_path, record_property):
+def test_queries_match_duckdb_on_new_seeds(tmp_path, record_property):
     minutes = float(os.environ.get("MRCORE_FUZZ_MINUTES", "20"))
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
     print(f"the first seed is {first}")

@@ -47,7 +47,7 @@ def check(seed: int) -> None:
     assert message == gnu_sort("-c", *options.arguments, stdin=text).stderr, case
 
 
-def test_kept_seeds_and_the_first_ones():
+def test_sort_matches_gnu_on_fixed_and_regression_seeds():
     for seed in (*range(120), *kept_seeds("kernel")):
         check(seed)
 
@@ -79,5 +79,5 @@ def test_the_same_options_are_refused_in_the_same_words():
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_new_seeds(record_property):
+def test_sort_matches_gnu_on_new_seeds(record_property):
     record_property("soak", soak(check, minutes=5))

@@ -47,7 +47,7 @@ def corpus(texts, name="in", **columns):
 
 
 @pytest.mark.parametrize("normalize", [False, True])
-def test_exact_documents(normalize):
+def test_exact_dedup_matches_the_reference(normalize):
     chance = random.Random(1)
     first = {}
     wanted = {}
@@ -63,7 +63,7 @@ def test_exact_documents(normalize):
 
 @pytest.mark.parametrize("keep", ["first", "longest"])
 @pytest.mark.parametrize("unit", ["lines", "paragraphs"])
-def test_lines_and_paragraphs(unit, keep):
+def test_line_and_paragraph_dedup_match_the_reference(unit, keep):
     chance = random.Random(2)
     lines = ["", " \t", "\u3000"] * 400 + [f'{number}"\\\1é' for number in range(1000)]
     texts = ["\n".join(chance.choices(lines, k=chance.choice([0, 1, 2, 3, 9] * 4 + [300]))) for _ in range(300)]
@@ -109,7 +109,7 @@ def test_reference_documents_rank_first_and_marks_count_copies(near):
 
 
 @pytest.mark.parametrize(("n", "common"), [(13, None), (13, 3), (5, None)])
-def test_decontamination(n, common):
+def test_decontamination_matches_the_reference(n, common):
     chance = random.Random(4)
     texts = [*near_copies(200), *near_copies(3, 5, 2000)]
     examples = [" ".join(chance.choice(texts).upper().split()[7:][:size]) for size in range(2, 24)]
@@ -140,7 +140,7 @@ def mixed_words(chance, count):
 
 
 @pytest.mark.parametrize("n", [7, 13, 64])
-def test_decontamination_in_scripts_without_spaces(n):
+def test_decontamination_matches_the_reference_in_scripts_without_spaces(n):
     chance = random.Random(n)
     sources = [mixed_words(chance, 1500) for _ in range(3)]
 
@@ -227,7 +227,7 @@ def test_a_shuffle_is_a_uniform_permutation_for_any_number_of_files():
     assert len(cells) == 100 and 47 < sum((count - 120) ** 2 / 120 for count in cells.values()) < 126  # 81 degrees
 
 
-def test_statistics():
+def test_corpus_statistics_match_plain_python():
     texts = [" ", ""] + ["é word 中文" * (at % 400 + 1) for at in range(998)]
     rows = corpus(texts, g=["b", None] * 500).stats(by="g").collect(mr.Inline())
     for row, key, some in zip(rows, ("b", None), (texts[::2], texts[1::2]), strict=True):

@@ -152,19 +152,19 @@ def check_files(seed: int, mutations: int, folder) -> collections.Counter:
     return ends
 
 
-def test_mutated_files(tmp_path):
+def test_mutated_files_give_rows_or_an_input_error(tmp_path):
     ends = sum([check_files(seed, 30, tmp_path) for seed in range(12)], collections.Counter())
     assert min(ends["rows"], ends["InputError"]) > ends.total() / 5
 
 
-def test_mutated_chunks():
+def test_mutated_chunks_give_rows_or_a_clean_error():
     ends = sum([check_chunks(seed, 15) for seed in range(len(CASES))], collections.Counter())
     assert min(ends["rows"], ends["InputError"]) > ends.total() / 5 and ends["BadValueError"]
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_new_seeds(tmp_path, record_property):
+def test_mutations_from_new_seeds_give_rows_or_a_clean_error(tmp_path, record_property):
     minutes = float(os.environ.get("MRCORE_FUZZ_MINUTES", "30"))
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
     seed = first

@@ -111,7 +111,7 @@ def damage(rng, data):
     return bytes(out)
 
 
-def test_bytes_of_run_files(path):
+def test_mutated_run_file_bytes_are_detected(path):
     rng = random.Random(1)
     files = [file.encode() for file in SOUND.values()]
     before = {data: read(path, data) for data in files}
@@ -173,7 +173,7 @@ def number(rng, near):
 
 
 @pytest.mark.slow
-def test_numbers_of_run_files_under_right_checksums(path):
+def test_forged_run_file_numbers_are_detected_or_consistent(path):
     """Some lies are true, such as more partitions, or other records; then everything in the file agrees."""
     rng = random.Random(2)
     files = list(SOUND.values())
@@ -217,7 +217,7 @@ def sums_of(runs):
     return reference.merge(pairs)
 
 
-def test_records_of_merges():
+def test_merges_of_mutated_records_match_the_reference_or_fail():
     rng = random.Random(3)
     sound = 0
     corrupt = 0
@@ -249,7 +249,7 @@ def test_records_of_merges():
     assert min(sound, corrupt, large) > 100
 
 
-def test_blocks_of_records():
+def test_mutated_record_blocks_decode_like_the_reference_or_fail():
     rng = random.Random(4)
     for _ in range(4000):
         block = damage(rng, reference.encode_records(some_records(rng)))
@@ -274,7 +274,7 @@ def some_groups(rng, first=0):
     return b"".join(groups)
 
 
-def test_posting_lists():
+def test_mutated_posting_lists_decode_like_the_reference_or_fail():
     rng = random.Random(5)
     sound = 0
     for _ in range(4000):
@@ -298,7 +298,7 @@ def posting_block(lists):
     return b"".join(varint(len(key)) + key + varint(len(value)) + value for key, value in lists)
 
 
-def test_blocks_of_postings_through_the_merge_and_into_text():
+def test_mutated_posting_blocks_merge_into_text_or_fail_cleanly():
     """The merge joins the lists' bytes and leaves the lists to whoever writes them as text."""
     rng = random.Random(6)
     paths = [b"file-%d" % index for index in range(500)]

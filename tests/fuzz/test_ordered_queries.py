@@ -74,13 +74,13 @@ def check(seed, sizes, folder, monkeypatch):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(20))
-def test_the_first_seeds(seed, tmp_path, monkeypatch):
+def test_ordered_queries_are_correct_on_fixed_seeds(seed, tmp_path, monkeypatch):
     check(seed, SMALL_TABLES, tmp_path, monkeypatch)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_new_seeds(tmp_path, monkeypatch, record_property):
+def test_ordered_queries_are_correct_on_new_seeds(tmp_path, monkeypatch, record_property):
     minutes = float(os.environ.get("MRCORE_FUZZ_MINUTES", "20"))
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
     print(f"the first seed is {first}")

@@ -85,7 +85,7 @@ def test_damaged_programs_are_refused_or_run_to_the_end():
 @pytest.mark.soak
 @pytest.mark.timeout(0)
 @pytest.mark.parametrize("check", [check_mapper, check_program])
-def test_new_mappers_and_programs(check, record_property):
+def test_mappers_and_programs_from_new_seeds_pass_the_fuzz_checks(check, record_property):
     first = int(os.environ.get("MRCORE_FUZZ_SEED", random.SystemRandom().randrange(1 << 32)))
     print(f"the first seed is {first}")
     end = time.monotonic() + 60 * float(os.environ.get("MRCORE_FUZZ_MINUTES", "20"))

@@ -8,7 +8,7 @@ import sys
 import mrcore
 
 
-def test_a_program_in_the_clone_ends_with_that_line(tmp_path):
+def test_a_program_in_an_unbuilt_clone_ends_with_the_not_built_error(tmp_path):
     package = os.path.dirname(mrcore.__file__)
     shutil.copytree(package, tmp_path / "mrcore", ignore=shutil.ignore_patterns("*.so", "__pycache__", "testing"))
     code = "import mrcore as mr; mr.read_text('x').words().count().top(3).collect()"

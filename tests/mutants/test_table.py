@@ -10,13 +10,13 @@ from tests.mutants import mutants as of
 
 
 @each("mutant", of.mutants())
-def test_the_old_text_is_there_once_and_the_new_one_is_another(mutant):
+def test_each_mutant_replaces_text_that_occurs_once_with_different_text(mutant):
     planted = of.plant(mutant, (of.ROOT / mutant.file).read_text())
     assert planted != (of.ROOT / mutant.file).read_text()
 
 
 @each("mutant", of.mutants())
-def test_its_test_is_there(mutant):
+def test_the_test_of_each_mutant_exists(mutant):
     path, *names = mutant.test.partition("[")[0].split("::")
     body = ast.parse((of.ROOT / path).read_text()).body
     for name in names:
@@ -26,7 +26,7 @@ def test_its_test_is_there(mutant):
     assert names
 
 
-def test_names_are_of_one_mutant_each():
+def test_mutant_names_are_unique():
     names = [mutant.name for mutant in of.mutants()]
     assert len(set(names)) == len(names)
 

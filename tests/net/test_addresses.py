@@ -28,12 +28,12 @@ def test_a_port_may_be_missing_and_there_may_be_several(text, read):
 
 
 @each("text", ["", "a,", ":80", "a:", "a:65536", "a:b", "http://a", "[::1", "a b", "a:1:2"])
-def test_what_is_no_address_is_named(text):
+def test_an_invalid_address_is_named_in_the_error(text):
     with pytest.raises(UsageError, match=r"not an address: .*write HOST, HOST:7461"):
         parse_addresses(text, 7461)
 
 
-def test_a_name_that_leads_nowhere_is_named(monkeypatch):
+def test_an_unresolvable_host_name_is_named_in_the_error(monkeypatch):
     def ask(*_, **__):
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
 
@@ -42,7 +42,7 @@ def test_a_name_that_leads_nowhere_is_named(monkeypatch):
         resolve(parse_addresses("db7", 1)[0])
 
 
-def test_what_only_this_machine_reaches():
+def test_loopback_addresses_are_recognized():
     def is_loopback(text):
         (endpoint,) = resolve(parse_addresses(text, 1)[0])
         return endpoint.is_loopback
@@ -52,7 +52,7 @@ def test_what_only_this_machine_reaches():
     assert not Endpoint(socket.AF_INET6, ("fe80::1%eth0", 1, 0, 2)).is_loopback
 
 
-def test_many_may_connect_while_a_process_does_something_else():
+def test_the_listen_backlog_holds_hundreds_of_connections():
     with listen_at(Endpoint(socket.AF_INET, ("127.0.0.1", 0))) as busy, contextlib.ExitStack() as links:
         for _ in range(300):
             links.enter_context(socket.create_connection(busy.getsockname(), timeout=20))

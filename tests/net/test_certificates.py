@@ -28,25 +28,25 @@ def check_kept(folder):
 
 
 @pytest.mark.skipif(importlib.util.find_spec("cryptography") is None, reason="cryptography is not installed")
-def test_the_package_makes_one_that_is_kept(tmp_path, monkeypatch):
+def test_a_certificate_made_by_the_python_package_is_kept(tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", "")
     check_kept(tmp_path)
 
 
-def test_the_command_makes_one_that_is_kept(tmp_path, only_openssl):
+def test_a_certificate_made_by_the_openssl_command_is_kept(tmp_path, only_openssl):
     first = check_kept(tmp_path / "a")
     second = check_kept(tmp_path / "b")
     assert first.binding != second.binding
 
 
-def test_without_both_the_error_names_both(tmp_path, monkeypatch, only_openssl):
+def test_without_the_package_and_openssl_the_error_names_both(tmp_path, monkeypatch, only_openssl):
     monkeypatch.setenv("PATH", "")
     with pytest.raises(MrcoreError, match=r"pip install '\.\[cluster\]'.*openssl"):
         own_certificate(os.fsencode(tmp_path))
     assert os.listdir(tmp_path) == []
 
 
-def test_given_files_have_to_belong_together_and_to_be_a_secret(tmp_path):
+def test_a_given_key_must_match_its_certificate_and_be_private(tmp_path):
     first, _ = (own_certificate(os.fsencode(tmp_path / name)) for name in "ab")
     first_key = kept(tmp_path / "a")
     second_key = kept(tmp_path / "b")

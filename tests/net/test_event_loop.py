@@ -23,7 +23,7 @@ class Client:
         pass
 
 
-def test_calls_that_lead_to_further_calls_leave_clients_their_turn():
+def test_chained_calls_do_not_starve_clients():
     loop = EventLoop()
     client = Client()
 

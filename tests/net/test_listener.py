@@ -36,7 +36,7 @@ def other_tokens(folder):
     return TokenSource(path)
 
 
-def test_both_sides_know_each_other_and_talk(ground):
+def test_both_sides_authenticate_and_exchange_messages(ground):
     for role in (Role.WORKER, Role.DRIVER):
         ground.dial(role)
         ground.loop.until(lambda: ground.admitted and ground.connected)
@@ -66,7 +66,7 @@ def check_large(loop, sender, receiver):
     assert heard == LARGE + b"end"
 
 
-def test_another_token_is_refused_and_an_old_one_as_soon_as_its_line_is_gone(ground, tmp_path):
+def test_a_wrong_token_and_a_token_removed_from_the_file_are_refused(ground, tmp_path):
     ground.dial(tokens=other_tokens(tmp_path))
     ground.loop.until(lambda: ground.errors and ground.notes)
     error = ground.errors.pop()
@@ -87,7 +87,7 @@ def test_another_token_is_refused_and_an_old_one_as_soon_as_its_line_is_gone(gro
     ground.loop.until(lambda: ground.errors)
 
 
-def test_who_relays_the_words_of_both_sides_gets_no_proof_that_holds(tmp_path):
+def test_a_man_in_the_middle_gets_no_valid_proof(tmp_path):
     """He ends the TLS of both, so each side has another certificate in its proofs."""
     true, false = (own_certificate(os.fsencode(tmp_path / name)) for name in ("true", "false"))
     worker_tls = TlsFilter(dialler_context())
@@ -121,7 +121,7 @@ def test_who_relays_the_words_of_both_sides_gets_no_proof_that_holds(tmp_path):
     assert "refused our token" in str(told.error)
 
 
-def test_a_pin_is_one_certificate(ground):
+def test_a_pin_accepts_only_its_certificate(ground):
     pin = parse_pin(ground.certificate.pin)
     assert pin == parse_pin("SHA256:" + ground.certificate.binding.hex(":").upper()) == ground.certificate.binding
     ground.dial(pin=pin)
@@ -133,7 +133,7 @@ def test_a_pin_is_one_certificate(ground):
         parse_pin("sha256:77")
 
 
-def test_addresses_are_tried_in_turn_and_the_most_telling_error_is_told(ground, tmp_path):
+def test_addresses_are_tried_in_turn_and_the_most_useful_error_is_reported(ground, tmp_path):
     closed = f"127.0.0.1:{reserved_port()}"
     ground.dial(to=f"{closed},{ground.listener.addresses[0]}")
     ground.loop.until(lambda: ground.connected)
@@ -145,7 +145,7 @@ def test_addresses_are_tried_in_turn_and_the_most_telling_error_is_told(ground, 
     assert type(ground.errors[0]) is AuthenticationError
 
 
-def test_one_who_does_not_answer_is_given_up(ground):
+def test_a_silent_peer_times_out(ground):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         port = silent.getsockname()[1]
         dialler = ground.dial(to=f"127.0.0.1:{port}")
@@ -157,7 +157,7 @@ def test_one_who_does_not_answer_is_given_up(ground):
     assert dialler.timeout_s is None
 
 
-def test_one_who_speaks_another_protocol_is_named(ground):
+def test_a_peer_with_another_protocol_is_named(ground):
     with socket.create_server(("127.0.0.1", 0)) as other:
         ground.dial(to=f"127.0.0.1:{other.getsockname()[1]}")
         link, _ = other.accept()

@@ -53,7 +53,7 @@ def ends(request):
 LARGE = bytes(range(256)) * 20_000
 
 
-def test_it_waits_for_bytes_from_the_start(ends):
+def test_a_new_connection_polls_for_input(ends):
     assert ends.waited == [(ends.fd, select.POLLIN)]
     assert ends.connection.receive() is None
     ends.far.sendall(b"hello")
@@ -62,7 +62,7 @@ def test_it_waits_for_bytes_from_the_start(ends):
     assert ends.hear() == b""
 
 
-def test_what_does_not_fit_is_sent_when_there_is_room_in_its_order(ends):
+def test_buffered_bytes_are_sent_in_order_when_the_socket_has_room(ends):
     for piece in (LARGE, b"then this", LARGE):
         ends.connection.send(piece)
     assert ends.waited[-1] == (ends.fd, select.POLLIN | select.POLLOUT)
@@ -70,7 +70,7 @@ def test_what_does_not_fit_is_sent_when_there_is_room_in_its_order(ends):
     assert ends.waited[-1] == (ends.fd, select.POLLIN)
 
 
-def test_closing_lets_go_when_all_is_sent(ends):
+def test_close_releases_the_socket_after_all_bytes_are_sent(ends):
     ends.connection.send(LARGE)
     ends.connection.close()
     with pytest.raises(BrokenPipeError):
@@ -81,7 +81,7 @@ def test_closing_lets_go_when_all_is_sent(ends):
     assert ends.connection.receive() == b""
 
 
-def test_closing_one_that_has_nothing_to_say_is_at_once(ends):
+def test_a_connection_with_nothing_to_send_closes_at_once(ends):
     ends.connection.close()
     assert ends.waited[-1] == (ends.fd, 0)
     assert ends.far.recv(1) == b""
@@ -96,7 +96,7 @@ def test_aborting_does_not_wait(ends):
         ends.connection.send(b"more")
 
 
-def test_one_who_takes_nothing_is_given_up(ends, monkeypatch):
+def test_a_peer_that_reads_nothing_is_dropped(ends, monkeypatch):
     monkeypatch.setattr(sys.modules[type(ends.connection).__module__], "QUEUE_BYTES_MAX", 2 * len(LARGE))
     ends.connection.send(LARGE)
     ends.connection.send(LARGE)
@@ -104,7 +104,7 @@ def test_one_who_takes_nothing_is_given_up(ends, monkeypatch):
         ends.connection.send(LARGE)
 
 
-def test_the_other_ends_death_is_an_end_of_the_stream(ends):
+def test_the_death_of_the_peer_ends_the_stream(ends):
     ends.connection.send(LARGE)
     ends.far.close()
     ends.connection.go_on()

@@ -80,7 +80,7 @@ def test_a_machine_that_has_forgotten_the_time_gives_no_stamp_again(machine):
     assert machine.stamp() > before
 
 
-def test_a_process_that_is_killed_leaves_no_time_that_is_to_come(machine):
+def test_stamps_after_a_kill_and_restart_stay_close_to_the_wall_clock(machine):
     machine.stamp()
     machine.pass_time(100)
     machine.start()
@@ -111,13 +111,13 @@ def test_a_new_bound_is_written_once_in_five_seconds(machine):
     assert len(bounds) <= 20 * S // (LEAD_MS // 2) + 1
 
 
-def test_more_events_in_a_millisecond_than_the_counter_has(machine):
+def test_a_counter_overflow_carries_into_the_next_millisecond(machine):
     stamps = [machine.clock.stamp() for _ in range(65_537)]
     assert stamps == list(range(stamps[0], stamps[0] + 65_537))
     assert time_of(stamps[-1]) == machine.now_ms + 1
 
 
-def test_stamps_go_on_when_the_file_cannot_be_written_and_the_log_says_so_once(machine, tmp_path):
+def test_stamps_continue_if_the_file_is_unwritable_and_that_is_logged_once(machine, tmp_path):
     machine.file.path = bytes(tmp_path / "missing/clock")
     for _ in range(5):
         machine.pass_time(HOUR)

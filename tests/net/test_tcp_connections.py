@@ -47,7 +47,7 @@ def test_a_process_that_is_killed_ends_its_connection_in_order(listening):
     connection.abort()
 
 
-def test_a_reset_is_no_orderly_end_whoever_notices_it_first(listening):
+def test_a_reset_is_never_taken_for_an_orderly_close(listening):
     for notices in (lambda connection: None, lambda connection: connection.go_on()):
         far = socket.create_connection(listening.getsockname())
         connection = accept(listening)
@@ -64,7 +64,7 @@ def test_a_reset_is_no_orderly_end_whoever_notices_it_first(listening):
         assert connection.end is End.RESET
 
 
-def test_who_sends_to_a_side_that_has_closed_hears_of_an_orderly_end_and_gets_its_last_words(listening):
+def test_a_sender_to_a_closed_peer_gets_its_last_bytes_and_an_orderly_close(listening):
     far = socket.create_connection(listening.getsockname())
     connection = accept(listening)
     far.sendall(b"last words")
@@ -78,7 +78,7 @@ def test_who_sends_to_a_side_that_has_closed_hears_of_an_orderly_end_and_gets_it
     connection.abort()
 
 
-def test_who_aborts_lives_on_and_who_closes_does_not(listening):
+def test_abort_resets_the_connection_and_close_ends_it_in_order(listening):
     for leave, end in ((TcpConnection.abort, End.RESET), (TcpConnection.close, End.ORDERLY)):
         link = socket.create_connection(listening.getsockname())
         near = accept(listening)
@@ -89,7 +89,7 @@ def test_who_aborts_lives_on_and_who_closes_does_not(listening):
         far.abort()
 
 
-def test_the_kernel_is_to_send_at_once_and_to_give_up_with_the_lease(listening):
+def test_sockets_get_nodelay_and_timeouts_that_follow_the_lease(listening):
     with socket.create_connection(listening.getsockname()) as link:
         set_options(link, 2.5)
         tcp = socket.IPPROTO_TCP
@@ -98,7 +98,7 @@ def test_the_kernel_is_to_send_at_once_and_to_give_up_with_the_lease(listening):
         assert link.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE) == 1
 
 
-def test_what_comes_on_a_connection_that_is_to_be_closed_does_not_wake_the_loop(listening):
+def test_input_on_a_closing_connection_does_not_wake_the_loop(listening):
     watched = {}
     with socket.create_connection(listening.getsockname()) as far:
         connection = accept(listening)
@@ -111,7 +111,7 @@ def test_what_comes_on_a_connection_that_is_to_be_closed_does_not_wake_the_loop(
     connection.abort()
 
 
-def test_a_side_that_takes_too_little_is_cut_off_at_once(listening, monkeypatch):
+def test_a_peer_that_reads_too_little_is_disconnected_at_once(listening, monkeypatch):
     monkeypatch.setattr(tcp, "QUEUE_BYTES_MAX", 8 << 20)
     with socket.create_connection(listening.getsockname()):
         connection = accept(listening)

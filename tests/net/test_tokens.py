@@ -29,7 +29,7 @@ def write(path, *tokens, mode=0o600):
     return os.fsencode(path)
 
 
-def test_the_first_place_that_is_set_counts(home, monkeypatch):
+def test_token_sources_are_used_in_order_of_precedence(home, monkeypatch):
     tokens = [new_token(JOIN) for _ in range(4)]
 
     def found(file=None):
@@ -72,7 +72,7 @@ def test_a_secret_may_come_through_a_pipe():
         (b"\n".join([OLD, NEW, new_token(JOIN)]), "too many join tokens: here"),
     ],
 )
-def test_what_is_no_token_is_refused_and_not_shown(text, why):
+def test_an_invalid_token_is_refused_and_not_shown(text, why):
     with pytest.raises(InputError, match=f"{why}: ") as caught:
         parse_tokens(text, "here")
     assert not re.search("secret|mrcore-", str(caught.value))
@@ -90,7 +90,7 @@ def test_each_role_needs_a_token_of_its_kind(home):
         worker.for_listener()
 
 
-def test_a_replaced_file_has_the_old_join_token_too_and_is_noticed_by_who_uses_it(home):
+def test_a_replaced_token_file_keeps_the_old_join_token_and_is_reloaded(home):
     path = os.fsencode(home / "new/token")
     make_file(path, replace=False)
     source = TokenSource(path)
@@ -108,7 +108,7 @@ def test_a_replaced_file_has_the_old_join_token_too_and_is_noticed_by_who_uses_i
     assert (os.stat(path).st_mode & 0o777, os.listdir(home / "new")) == (0o600, ["token"])
 
 
-def test_a_file_that_is_spoilt_while_it_is_used_changes_nothing(home):
+def test_corrupting_a_token_file_in_use_does_not_change_the_tokens(home):
     source = TokenSource(write(home / "token", OLD, SUBMITS))
     for spoilt in (b"half a tok", b""):
         write(home / "token", spoilt)

@@ -19,7 +19,7 @@ def folder(request, tmp_path):
     return path
 
 
-def test_who_connects_is_heard_and_known_to_be_ours(folder):
+def test_a_client_of_the_same_user_is_accepted_and_trusted(folder):
     with listen(folder) as listener, connect(folder) as there:
         here, _ = listener.accept()
         with here:
@@ -29,7 +29,7 @@ def test_who_connects_is_heard_and_known_to_be_ours(folder):
             assert here.recv(9) == b"hello"
 
 
-def test_another_users_process_is_not_ours(folder, monkeypatch):
+def test_a_process_of_another_user_is_not_trusted(folder, monkeypatch):
     with listen(folder) as listener, connect(folder):
         here, _ = listener.accept()
         with here:
@@ -37,7 +37,7 @@ def test_another_users_process_is_not_ours(folder, monkeypatch):
             assert not is_ours(here)
 
 
-def test_nobody_else_may_connect(folder):
+def test_other_users_cannot_connect(folder):
     with listen(folder):
         mode = os.stat(os.path.join(folder, b"socket")).st_mode
         assert stat.S_ISSOCK(mode)

@@ -39,7 +39,7 @@ def test_a_process_that_was_stopped_is_killed_by_its_worker(cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seconds", [1, pytest.param(8, marks=soak), pytest.param(30, marks=soak)])
-def test_a_job_is_gone_on_with_when_coordinator_and_driver_were_killed(cluster, seconds):
+def test_a_job_resumes_after_coordinator_and_driver_were_killed(cluster, seconds):
     """N14: Coordinator and driver are killed and restarted. ``--resume`` finishes the job, and reuses all outputs."""
     job = cluster.submit()
     cluster.kill_coordinator()
@@ -103,7 +103,7 @@ def test_each_job_runs_on_workers_of_its_release(cluster):
 
 
 @soak
-def test_a_job_that_no_worker_can_run_says_who_comes_nearest(cluster):
+def test_a_job_that_no_worker_can_run_names_the_closest_match(cluster):
     job = cluster.start(*COUNT_WORDS, command=install_other_release(cluster.centre))
     said = job.process.stderr.readline()
     job.process.terminate()

@@ -28,7 +28,7 @@ def rates(machines, is_over):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("words", [COUNT_WORDS, pytest.param(SEND_MUCH, marks=pytest.mark.soak)], ids=["few", "many"])
-def test_a_narrow_network_is_used_and_costs_no_lease(cluster, words, record_property):
+def test_a_low_bandwidth_network_is_used_and_costs_no_lease(cluster, words, record_property):
     """N1: All links are limited to 100 Mbit/s. No lease is lost."""
     machines = [cluster.centre, *cluster.workers]
     for machine in machines:
@@ -47,7 +47,7 @@ def names(machine, pattern):
 
 
 @pytest.mark.soak
-def test_a_narrow_way_holds_up_no_other(cluster):
+def test_a_slow_link_does_not_delay_other_links(cluster):
     """N2: The link from w1 to w2 has 5 Mbit/s. That slow fetch does not delay w2's fetches from w3."""
     narrow, reader, wide = cluster.workers
     narrow.cap("5mbit", reader)
@@ -70,7 +70,7 @@ def test_lost_packets_count_against_no_task(cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("loss", [0.005, pytest.param(0, marks=pytest.mark.soak)])
-def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property):
+def test_a_worker_with_high_latency_works_like_the_others(cluster, loss, record_property):
     """N4: w1 is 50 to 60 ms away, with and without loss. An attempt takes less than two extra round trips."""
     cluster.check(cluster.start(*COUNT_WORDS))  # now processes are there
     relay = lengthen(cluster.centre, cluster.workers[0], delay_ms=50, jitter_ms=10, loss=loss)
@@ -83,7 +83,7 @@ def test_a_worker_far_away_works_like_the_others(cluster, loss, record_property)
 
 
 @pytest.mark.slow
-def test_a_blink_of_the_network_costs_no_attempt(cluster):
+def test_a_brief_network_outage_costs_no_attempt(cluster):
     """N5: w1 is disconnected for 3 s. Its attempts continue."""
     job = cluster.submit()
     away = cluster.workers[0]
@@ -111,7 +111,7 @@ def cut(cluster, how):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("how", ["unplugged", "dead", "mute", "deaf"])
-def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluster, how):
+def test_a_worker_unreachable_beyond_its_lease_is_replaced_and_rejoins(cluster, how):
     """N6, N7, N8: w1 dies, or is cut off in one or both directions. Others take over after its lease; it rejoins."""
     away = cluster.workers[0]
     connections = cluster.connections(away)
@@ -129,7 +129,7 @@ def test_who_is_away_for_longer_than_the_lease_is_replaced_and_comes_back(cluste
 
 @pytest.mark.slow
 @pytest.mark.parametrize("is_refused", [True, pytest.param(False, marks=pytest.mark.soak)])
-def test_outputs_that_nobody_can_fetch_are_made_again(cluster, is_refused):
+def test_unreachable_outputs_are_recomputed(cluster, is_refused):
     """N9: w1's data port drops or refuses connections in the middle of a job. Its outputs are recomputed."""
     job = cluster.submit()
     apart = cluster.workers[0]
@@ -156,7 +156,7 @@ def put_behind_router(cluster, machine):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("has_router", [False, pytest.param(True, marks=pytest.mark.soak)])
-def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cluster, has_router):
+def test_a_worker_with_unreachable_outputs_is_notified_and_gets_no_tasks(cluster, has_router):
     """N9, N21: w1's data port is blocked from the start, or is behind NAT. w1 is told, and gets no tasks."""
     apart = cluster.workers[0]
     if has_router:
@@ -179,7 +179,7 @@ def test_a_worker_whose_outputs_nobody_can_fetch_is_told_so_and_gets_no_tasks(cl
 
 
 @pytest.mark.slow
-def test_a_way_that_swallows_large_packets_costs_no_task(cluster):
+def test_a_link_that_drops_large_packets_costs_no_task(cluster):
     """N10: Large packets from w1 to w2 vanish (an MTU black hole). Fetches continue with small ones after 5 s."""
     job = cluster.submit()
     (one, other, _) = cluster.workers
@@ -189,7 +189,7 @@ def test_a_way_that_swallows_large_packets_costs_no_task(cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("times", [2, pytest.param(20, marks=pytest.mark.soak)])
-def test_a_loose_cable_costs_at_most_one_connection_each_time(cluster, times):
+def test_each_link_flap_costs_at_most_one_connection(cluster, times):
     """N11: w1's link goes down for 1 s and up for 2 s, repeatedly. Each flap costs at most one new connection."""
     loose = cluster.workers[0]
     connections = cluster.connections(loose)

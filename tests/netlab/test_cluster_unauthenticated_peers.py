@@ -27,7 +27,7 @@ def classified(paths):
 
 
 @pytest.mark.slow
-def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):
+def test_a_cluster_needs_no_dns_and_reports_an_unresolvable_name(cluster):
     """N15: There is no DNS. Addresses and /etc/hosts work, and errors name the host."""
     centre = cluster.centre
     where = ("--coordinator", "headquarters")
@@ -41,7 +41,7 @@ def test_a_cluster_needs_no_names_and_says_which_one_leads_nowhere(cluster):
 
 
 @pytest.mark.slow
-def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):
+def test_an_eavesdropper_learns_nothing_about_a_job(cluster, tmp_path):
     """N20: A packet capture of a job has no token, key, record, name or path."""
     disk = cluster.centre.disk
     (disk / "dossier").write_bytes(b"".join(b"agent-%d meets agent-%d\n" % (n, n % 77) for n in range(30_000)))
@@ -59,7 +59,7 @@ def test_who_hears_all_that_a_job_says_learns_nothing_of_it(cluster, tmp_path):
 
 
 @pytest.mark.slow
-def test_who_stands_between_gets_no_proof_and_the_job_runs_without_him(cluster, tmp_path):
+def test_a_man_in_the_middle_gets_no_proof_and_the_job_still_runs(cluster, tmp_path):
     """N20: A man in the middle with a certificate of its own obtains no valid proof."""
     caught = cluster.workers[0]
     centre = cluster.centre

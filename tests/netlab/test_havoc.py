@@ -10,13 +10,13 @@ TEN_MINUTES = pytest.param(600, marks=pytest.mark.timeout(1500))
 
 
 @pytest.mark.parametrize("seconds", [20, TEN_MINUTES])
-def test_jobs_have_the_same_bytes_whatever_dies(cluster, seconds, record_property):
+def test_job_output_is_the_same_whichever_process_dies(cluster, seconds, record_property):
     record_property("soak", run_jobs(cluster, seconds))
 
 
 @pytest.mark.parametrize("kind", [LabGroup, LabPbft])
 @pytest.mark.parametrize("seconds", [20, TEN_MINUTES])
-def test_jobs_have_the_same_bytes_whoever_leads(lab, kind, seconds, record_property):
+def test_job_output_is_the_same_whichever_coordinator_leads(lab, kind, seconds, record_property):
     cluster = kind(lab)
     record_property("soak", run_jobs(cluster, seconds))
     cluster.stop()

@@ -15,7 +15,7 @@ PORTS = (7462, 7463, 7464, 7465)
 
 
 @pytest.mark.soak
-def test_second_requests_are_few_and_are_answered_first(lab, record_property):
+def test_hedged_requests_are_few_and_are_answered_first(lab, record_property):
     """w3 is 150 ms away while 2,000 small files are fetched. Hedged requests win, and add at most 5% more."""
     reader, *machines = (lab.add(name) for name in ("reader", "w1", "w2", "w3"))
     addresses = []

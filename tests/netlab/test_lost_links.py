@@ -37,7 +37,7 @@ def unread(connection):
 
 
 @pytest.mark.slow
-def test_only_a_process_that_has_read_all_and_ends_ends_its_connection_in_order(lab, centre):
+def test_a_process_exit_is_an_orderly_close_only_if_all_input_was_read(lab, centre):
     centre.listen_anew(LEASE_S)
     names = ("killed", "deaf", "reset", "dead")
     machines = [lab.add(name) for name in names]
@@ -58,7 +58,7 @@ def test_only_a_process_that_has_read_all_and_ends_ends_its_connection_in_order(
 
 
 @pytest.mark.slow
-def test_slow_long_and_lossy_ways_change_no_byte(lab, centre):
+def test_slow_distant_and_lossy_links_change_no_byte(lab, centre):
     slow = lab.add("slow")
     lossy = lab.add("lossy")
     far = lab.add("far")
@@ -74,7 +74,7 @@ def test_slow_long_and_lossy_ways_change_no_byte(lab, centre):
     assert all(data == LARGE for data in heard.values())
 
 
-def test_names_are_not_needed_and_one_that_leads_nowhere_is_told(lab, centre):
+def test_dns_is_not_needed_and_an_unresolvable_name_is_reported(lab, centre):
     worker = lab.add("worker")
     port = centre.address.rpartition(":")[2]
     said = worker.run(*centre.invitation(worker, f"head:{port}", "worker"), status=1)

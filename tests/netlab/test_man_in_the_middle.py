@@ -14,7 +14,7 @@ from mrcore.net.certificates import own_certificate
 SECRET = b"what only the two of them may know"
 
 
-def test_who_hears_the_network_learns_no_token_no_name_and_no_word(lab, centre, tmp_path):
+def test_an_eavesdropper_learns_no_token_name_or_data(lab, centre, tmp_path):
     worker = lab.add("worker")
     spy = Spy(lab.switch, tmp_path / "frames")
     here, there = centre.meet(worker)
@@ -30,7 +30,7 @@ def test_who_hears_the_network_learns_no_token_no_name_and_no_word(lab, centre, 
     assert [word for word in words for side in said if word in side] == []
 
 
-def test_the_spy_hears_what_is_said_without_tls(lab, tmp_path):
+def test_an_eavesdropper_can_read_traffic_without_tls(lab, tmp_path):
     one = lab.add("one")
     other = lab.add("other")
     spy = Spy(lab.switch, tmp_path / "frames")
@@ -46,7 +46,7 @@ def test_the_spy_hears_what_is_said_without_tls(lab, tmp_path):
     assert sorted(spy.stop()) == [b"I see", SECRET * 1000]
 
 
-def test_who_passes_tcp_on_is_not_in_the_way(lab, centre):
+def test_connections_work_through_a_tcp_relay(lab, centre):
     worker = lab.add("worker")
     thread = catch(lab, centre.address, worker, None)
     here, there = centre.meet(worker)
@@ -56,7 +56,7 @@ def test_who_passes_tcp_on_is_not_in_the_way(lab, centre):
     thread.join()
 
 
-def test_who_stands_between_with_a_certificate_of_his_own_gets_no_proof_that_holds(lab, centre, tmp_path):
+def test_a_man_in_the_middle_with_another_certificate_gets_no_valid_proof(lab, centre, tmp_path):
     worker = lab.add("worker")
     (tmp_path / "his").mkdir()
     thread = catch(lab, centre.address, worker, own_certificate(bytes(tmp_path / "his")))

@@ -63,7 +63,7 @@ def connect(source, target, port=7462, patience_s=30):
 
 
 @pytest.mark.slow
-def test_faults_are_of_the_machines_the_direction_and_the_packets_that_they_name(lab):
+def test_faults_affect_only_the_named_machines_direction_and_packets(lab):
     one = lab.add("one")
     other = lab.add("other")
     third = lab.add("third")
@@ -120,7 +120,7 @@ def test_nothing_is_left_of_a_lab_also_when_its_maker_is_killed(is_killed, tmp_p
     assert f" {HOME} " not in Path("/proc/self/mountinfo").read_text()
 
 
-def test_who_cannot_have_a_lab_is_told_why(monkeypatch):
+def test_an_unavailable_lab_reports_the_reason(monkeypatch):
     def refuse():
         raise OSError("Operation not permitted")
 

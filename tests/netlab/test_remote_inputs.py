@@ -62,14 +62,14 @@ def slow_job(cluster):
 
 
 @pytest.mark.slow
-def test_others_help_a_worker_that_has_all_of_the_input(cluster, slow_job):
+def test_other_workers_help_a_worker_that_has_all_of_the_input(cluster, slow_job):
     job = slow_job(60)
     out, err = job.communicate(timeout=PATIENCE_S)
     assert job.returncode == 0 and out == cluster.centre.run(*COMMAND, "lines", "-j", "2"), err
 
 
 @pytest.mark.soak
-def test_input_whose_machine_is_gone_is_an_error_in_words(cluster, slow_job):
+def test_input_on_a_lost_machine_gives_a_clear_error(cluster, slow_job):
     job = slow_job(600)
     owner = cluster.workers[0]
     owner.die()

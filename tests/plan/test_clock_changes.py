@@ -75,7 +75,7 @@ def clock(zone, moment):
 
 
 @in_each_zone
-def test_offset_by(zone):
+def test_offset_by_agrees_with_polars(zone):
     moments = moments_in(zone)
     offsets = [sign + offset for offset in OFFSETS for sign in ("", "-")]
     for offset, values in computed(zone, moments, {by: col("ts").dt.offset_by(by) for by in offsets}).items():
@@ -97,7 +97,7 @@ def test_an_offset_into_the_repeated_hour_takes_the_nearer_moment():
 
 @in_each_zone
 @pytest.mark.parametrize("method", ["truncate", "round"])
-def test_truncate_and_round(zone, method):
+def test_truncate_and_round_agree_with_polars(zone, method):
     moments = moments_in(zone)
     gap_end = CHANGES[zone][0]
     results = computed(zone, moments, {every: getattr(col("ts").dt, method)(every) for every in LENGTHS})
@@ -117,13 +117,13 @@ def test_a_period_whose_start_is_skipped_begins_with_the_change():
 
 @in_each_zone
 @pytest.mark.parametrize("method", ["month_start", "month_end"])
-def test_month_start_and_end(zone, method):
+def test_month_start_and_end_agree_with_polars(zone, method):
     moments = [moment for moment in moments_in(zone) if clock(zone, moment).hour != {BERLIN: 2, HAVANA: 0}.get(zone)]
     values = computed(zone, moments, {method: getattr(col("ts").dt, method)()})[method]
     assert values == in_polars(zone, moments, getattr(pl.col("ts").dt, method)())
 
 
-def test_month_start_and_end_where_polars_fails(tmp_path):
+def test_month_start_and_end_resolve_repeated_times_and_refuse_skipped_ones(tmp_path):
     repeated = computed(HAVANA, [datetime(2020, 11, 5, 5, 30)], {"start": col("ts").dt.month_start()})
     assert repeated["start"] == [datetime(2020, 11, 1, 5, 30)]
     rows = stored(tmp_path, [None, datetime(2024, 3, 5), datetime(2024, 3, 5, 1, 30)])
@@ -139,7 +139,7 @@ def test_a_result_out_of_range_names_its_row(tmp_path):
 
 
 @in_each_zone
-def test_rolling_frames(zone):
+def test_rolling_frames_begin_at_the_offsets_that_polars_computes(zone):
     """Frames begin where offset_by() of Polars says. Its rolling_sum_by() misses rows where that goes backwards."""
     moments = moments_in(zone)
     sizes = ("2h", "24h", "1d", "1d12h", "1w", "1mo", "1mo1h")
@@ -152,7 +152,7 @@ def test_rolling_frames(zone):
 
 
 @in_each_zone
-def test_groups_and_windows_of_days(zone):
+def test_daily_groups_and_windows_follow_local_days(zone):
     moments = moments_in(zone)
     rows = table(mr, zone, moments)
     starts = Counter(in_polars(zone, moments, pl.col("ts").dt.truncate("1d")))
@@ -174,7 +174,7 @@ def test_a_tolerance_of_a_day_has_24_hours(zone):
 
 
 @pytest.mark.slow
-def test_whole_batches_in_several_workers(tmp_path):
+def test_large_batches_in_several_workers_agree_with_polars(tmp_path):
     def moved(lib):
         local = lib.col("ts").dt.convert_time_zone(BERLIN).dt
         rows = lib.read_parquet(tmp_path / "a.parquet")

@@ -21,7 +21,7 @@ def note_of(elements, capsys):
         ([1.5, 7.5], 7.5),
     ],
 )
-def test_the_remedy_gives_the_largest(items, largest, capsys):
+def test_the_remedy_in_the_note_on_top_gives_the_largest_elements(items, largest, capsys):
     elements = mr.from_items(items).map(lambda element: element)
     (remedy,) = re.findall(r"note: top\(n\) counts equal .* write (.*);", note_of(elements, capsys))
     assert eval(f"elements.{remedy}", {"elements": elements, "mr": mr, "n": 1}).collect(mr.Inline()) == [largest]

@@ -50,7 +50,7 @@ def minutes(duration):
 
 
 @pytest.mark.parametrize("left", DURATIONS)
-def test_operations_on_two_durations(path, left):
+def test_operations_on_two_durations_agree_with_polars(path, left):
     def query(lib, rows):
         a = lib.col(left)
         results = {}
@@ -116,7 +116,7 @@ STEPS = {
 @pytest.mark.sampled(5)
 @pytest.mark.parametrize("name", ["days", "rest"])
 @pytest.mark.parametrize("step", STEPS)
-def test_a_unit_passes_a_step(path, step, name):
+def test_a_duration_keeps_its_unit_through_a_step(path, step, name):
     def query(lib, rows):
         rows = STEPS[step](lib, rows.select("n", "k", "seconds", d=lib.col(name))).sort("n")
         return rows.select("n", total=(lib.col("d") + lib.col("seconds")).dt.total_seconds())
@@ -229,7 +229,7 @@ def test_results_of_timedeltas_are_durations_in_parquet(path, tmp_path):
     assert totals.select("rest").head(0).to_arrow(HERE).schema.types == [duration]
 
 
-def test_durations_inside_of_lists_and_structs(tmp_path):
+def test_durations_inside_lists_and_structs_keep_their_unit(tmp_path):
     hour = timedelta(hours=1)
     parquet.write_table(pa.table({"all": [[hour, hour]], "user": [{"idle": hour}]}), tmp_path / "a.parquet")
     rows = mr.read_parquet(tmp_path / "a.parquet").explode("all")

@@ -43,7 +43,7 @@ def test_functions_stand_beside_expressions_and_see_the_row_as_it_was(rows):
     ]
 
 
-def test_what_follows_knows_the_new_columns(rows):
+def test_later_steps_know_the_new_columns(rows):
     grouped = rows.group_by("b", half=half).agg(n=mr.count())
     wanted = [{"b": "x", "half": None, "n": 1}, {"b": "x", "half": 2, "n": 1}, {"b": "y", "half": 1, "n": 1}]
     assert grouped.collect(mr.Local(2)) == wanted
@@ -100,7 +100,7 @@ def others(row, what) -> bytes: ...
         (functools.partial(others, what=1), "binary"),
     ],
 )
-def test_the_type_is_what_stands_behind_the_arrow(rows, function, kind):
+def test_the_column_type_comes_from_the_return_annotation(rows, function, kind):
     assert f"\n{kind}\n" in repr(rows.select(c=function))
 
 

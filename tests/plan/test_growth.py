@@ -101,7 +101,7 @@ def short_stack():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
-def test_it_runs_in_both_tiers(name, short_stack):
+def test_a_large_plan_runs_in_both_tiers(name, short_stack):
     make, wanted = CASES[name]
     made = pickle.loads(pickle.dumps(make(SIZE)))
     assert [row["a"] for row in made.collect(INLINE)] == wanted
@@ -139,7 +139,7 @@ def test_unions_with_steps_between_them_are_cut_into_stages():
 
 @pytest.mark.slow
 @pytest.mark.parametrize("behind_function", [False, True])
-def test_a_stream_runs_a_long_chain_and_goes_on_with_it(behind_function, short_stack):
+def test_a_stream_runs_and_resumes_a_long_chain(behind_function, short_stack):
     def start():
         read = mr.read_csv("rows.csv", follow=True)
         timed = (read.filter(bool) if behind_function else read).with_time("t")

@@ -40,7 +40,7 @@ def test_the_first_late_key_is_named_once(late, capfd, step, is_placed):
     assert capfd.readouterr().err == SAID + place + remedy
 
 
-def test_many_tasks_and_objects_in_the_rows_name_it_once_too(late, capfd):
+def test_a_late_key_is_named_once_with_many_tasks_and_nested_objects(late, capfd):
     with late.open("ab") as file:
         file.write(b'{"a": 4, "late": 7}\n')
     (late.parent / "b.jsonl").write_bytes(b'{"a": 5, "user": {"name": "x"}}\n')
@@ -57,7 +57,7 @@ def test_a_key_of_the_65th_file_is_late(tmp_path, capfd):
     assert f"'late' in {tmp_path}/64.jsonl, byte 0: state its type" in capfd.readouterr().err
 
 
-def test_nothing_is_said_of_keys_that_are_known_or_not_wanted(late, capfd):
+def test_known_or_unused_keys_get_no_note(late, capfd):
     stated = mr.read_jsonl(late, types={"late": int, "later": int})
     assert stated.to_arrow(mr.Inline()).column("late").drop_null().to_pylist() == [5]
     for rows in (mr.read_jsonl(late, schema={"a": int}), mr.read_jsonl(late).select("a")):

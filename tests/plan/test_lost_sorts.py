@@ -108,7 +108,7 @@ def test_no_note_is_false(notes_of, code):
     assert not notes_of(code)
 
 
-def test_other_steps_that_sort_by_key(notes_of):
+def test_unique_group_head_and_distinct_get_a_note_about_a_lost_sort(notes_of):
     assert "write unique(maintain_order=True)" in notes_of("visits.sort('page').unique().head(3)")[0]
     assert "group_by().head() sorts" in notes_of("visits.sort('t').group_by('user').head(2).head(3)")[0]
     assert "distinct() sorts" in notes_of("visits.sort('t').field('page').distinct().limit(3)")[0]

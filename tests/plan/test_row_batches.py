@@ -61,7 +61,7 @@ SOURCES = {
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", some(SOURCES, 0, 3, 7, rest="slow"))
-def test_rows_of_any_source(name):
+def test_map_batches_takes_rows_of_any_source(name):
     rows = SOURCES[name]()
     wanted = rows.map(doubled_one).collect(HERE)
     assert rows.map_batches(doubled).collect(mr.Local(2)) == wanted
@@ -70,7 +70,7 @@ def test_rows_of_any_source(name):
 
 
 @pytest.mark.parametrize("executor", some([HERE, mr.Local(2)], 0, rest="slow"), ids=["inline", "workers"])
-def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
+def test_native_steps_accept_the_output_of_map_batches(executor, monkeypatch, folder):
     taken = []
     take = RowTaker.take
     monkeypatch.setattr(RowTaker, "take", lambda taker, columns: taken.append(take(taker, columns)) or taken[-1])
@@ -94,7 +94,7 @@ def test_native_code_takes_what_comes_out(executor, monkeypatch, folder):
         assert texts[0] == texts[1]
 
 
-def test_what_a_function_may_return():
+def test_a_function_may_return_a_table_or_a_dict_of_arrays():
     rows = mr.read_csv("rows.csv")
     first = rows.take(1, HERE)[0]["k"]
     for function in (
@@ -115,7 +115,7 @@ def test_a_function_may_return_a_data_frame():
     assert rows.map_batches(lambda batch: pandas.DataFrame({"k": batch["k"]})).take(1, HERE) == [{"k": first}]
 
 
-def test_batches_have_so_many_rows():
+def test_batches_have_the_requested_number_of_rows():
     def size(batch):
         return {"rows": pa.array([batch.num_rows] if batch.num_rows else [], pa.int64())}
 
@@ -124,7 +124,7 @@ def test_batches_have_so_many_rows():
     assert 700 >= max(row["rows"] for row in sizes) > 300
 
 
-def test_a_schema_says_what_comes():
+def test_a_schema_declares_the_output_of_a_batch_function():
     def best(batch):
         return {"v": [max(batch["k"].to_pylist())], "t": ["x"]}
 
@@ -175,6 +175,6 @@ def job(inputs):
         (lambda rows: mr.read_text("x").map_batches(lambda batch: batch, batch_rows=5), "batch_rows and schema only"),
     ],
 )
-def test_what_makes_no_sense_is_refused(make, said):
+def test_invalid_uses_of_map_batches_are_refused(make, said):
     with pytest.raises(mr.UsageError, match=said):
         make(mr.read_csv("rows.csv"))

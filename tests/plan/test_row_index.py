@@ -149,7 +149,7 @@ def test_arrow_output_keeps_nested_types(tmp_path):
     assert rows.collect(INLINE) == numbered(table.to_pylist())
 
 
-def test_equals_polars(folder):
+def test_row_indexes_agree_with_polars(folder):
     pl = pytest.importorskip("polars")
     expected = pl.read_ndjson(folder / "rows.jsonl").filter(pl.col("key") > 99).with_row_index("n", 10)
     rows = mr.read_jsonl(folder / "rows.jsonl").where(mr.col("key") > 99).with_row_index("n", 10)

@@ -93,7 +93,7 @@ def test_a_chosen_threshold_is_rounded(tmp_path):
 
 
 @pytest.mark.parametrize("step", STEPS)
-def test_the_width_passes_steps(tmp_path, step):
+def test_the_width_of_a_float_is_kept_through_steps(tmp_path, step):
     rows = STEPS[step](stored(tmp_path, table_of(pa.array(SCORES, pa.float32()))))
     assert values_of(rows.select(col("x") == 0.7)) == [False, True, None, False, False]
 
@@ -111,7 +111,7 @@ def test_doubles_among_floats_keep_their_precision():
     assert mr.concat([narrow, mr.from_dict({"x": [0.69999999]})]).filter(col("x") >= 0.7).collect() == []
 
 
-def test_avro_tells_its_floats():
+def test_an_avro_schema_reports_its_float_and_double_fields():
     fields = [{"name": "a", "type": ["null", "float"]}, {"name": "b", "type": {"type": "array", "items": "double"}}]
     schema = AvroSchema(json.dumps({"type": "record", "name": "r", "fields": fields}))
     assert list(schema.number_types()) == [(("a",), "float"), (("b", None), "double")]

@@ -34,7 +34,7 @@ def test_aggregates_take_the_numbers(read, capsys, marker):
     assert repr(marker.strip('"')) in line and "--null" in line
 
 
-def test_steps_on_numbers_and_on_text(read):
+def test_a_column_with_gaps_acts_as_numbers_or_text_depending_on_the_step(read):
     rows = read("k,v\na,9\nb,NA\nc,100\nd,25\n")
     assert column(rows) == column(rows.map(dict)) == ["9", "NA", "100", "25"]
     assert column(rows.where(v != "NA")) == ["9", "100", "25"]
@@ -53,7 +53,7 @@ def test_a_sorted_file_is_in_the_order_of_the_numbers(read, tmp_path):
     assert (tmp_path / "out.csv").read_text() == "k,v\nb,NA\na,9\nc,100\n"
 
 
-def test_gaps_in_windows_joins_and_unions(read):
+def test_columns_with_gaps_are_numeric_in_windows_joins_and_unions(read):
     rows = read("t,v\n2026-01-01,9\n2026-01-01,NA\n2026-01-01,100\n")
     clean = read("t,v\n2026-01-02,9\n", "b.csv")
     assert column(rows.with_time("t").window(mr.Tumbling("1d")).agg(v=mr.max("v"))) == [100]
@@ -62,7 +62,7 @@ def test_gaps_in_windows_joins_and_unions(read):
 
 
 @pytest.mark.parametrize("step", [lambda rows: rows.map(dict), lambda rows: rows.select(v=v.strip())])
-def test_gaps_that_a_step_has_made_text_are_told(read, capsys, step):
+def test_a_column_with_gaps_that_a_step_turns_into_text_gets_a_note(read, capsys, step):
     step(read("v\n9\nNA\n100\n")).agg(v=mr.min("v"))
     assert "compared as text" in capsys.readouterr().err
     assert column(read("v\n9\nNA\n100\n", nulls=["NA"]).map(dict).agg(v=mr.min("v"))) == [9]
@@ -72,7 +72,7 @@ def test_two_columns_with_gaps_are_compared_as_numbers(read):
     assert column(read("v,w\n9,9.0\nNA,NA\n100,25\n").where(v == mr.col("w"))) == ["9"]
 
 
-def test_keys_that_may_merge_with_those_of_another_file_are_told(read, capsys):
+def test_keys_that_may_merge_with_keys_of_another_file_get_a_note(read, capsys):
     one = read("v\n3.1\n")
     other = read("v\n3.10\n", "b.csv")
     one.union(other).group_by("v").agg()
@@ -80,29 +80,29 @@ def test_keys_that_may_merge_with_those_of_another_file_are_told(read, capsys):
     assert capsys.readouterr().err.count("3.10 and other spellings") == 2
 
 
-def test_gaps_in_json(tmp_path):
+def test_json_numbers_with_gaps_sort_as_numbers(tmp_path):
     (tmp_path / "a.jsonl").write_text('{"v":100}\n{"v":"NA"}\n{"v":9}\n')
     assert column(mr.read_jsonl(tmp_path / "a.jsonl").sort_by("v")) == ["NA", 9, 100]
 
 
-def test_numbers_in_quotes_of_json_are_told(tmp_path, capsys):
+def test_quoted_numbers_in_json_get_a_note(tmp_path, capsys):
     (path := tmp_path / "a.jsonl").write_text('{"v":"9"}\n{"v":"NA"}\n{"v":"100"}\n')
     mr.read_jsonl(path).agg(v=mr.min("v"))
     assert "numbers in quotes, such as '9'" in capsys.readouterr().err
     assert column(mr.read_jsonl(path, types={"v": float}, nulls=["NA"]).agg(v=mr.min("v"))) == [9.0]
 
 
-def test_gaps_among_decimal_commas(read):
+def test_numbers_with_decimal_commas_and_gaps_are_summed(read):
     assert column(read("k;v\na;1,5\nb;NA\nc;10,25\n").agg(v=mr.sum("v"))) == [11.75]
 
 
-def test_a_gap_behind_the_sample_is_null(read, capsys):
+def test_a_gap_after_the_sample_is_null(read, capsys):
     assert column(read(f"k,v\n{FILL}a,NA\nb,+7\n").agg(v=mr.max("v"))) == [7.0]
     assert "'NA' in column v" in capsys.readouterr().err
     assert column(read(f"k,v\n{FILL}a,NA\nb,7\n", detect=False).agg(v=mr.max("v"))) == [7.0]
 
 
-def test_other_text_behind_the_sample_is_an_error(read):
+def test_non_numeric_text_after_the_sample_is_an_error(read):
     with pytest.raises(mr.MrcoreError, match="soon"):
         read(f"k,v\na,NA\n{FILL}a,soon\n").agg(v=mr.max("v")).collect(INLINE)
     with pytest.raises(mr.MrcoreError, match="soon"):
@@ -146,7 +146,7 @@ def test_prices_stay_numbers(read, capsys):
     assert column(read("v\n1.50\n1.5\n").agg(v=mr.sum("v"))) == [3.0]
 
 
-def test_digits_lost_behind_the_sample_are_told(read, capsys):
+def test_digits_lost_after_the_sample_are_reported(read, capsys):
     read(f"k,v\n{FILL}a,1.50\n").group_by("v").agg(n=mr.count()).collect(INLINE)
     assert "'1.50' in column v" in capsys.readouterr().err
     read(f"k,v\na,3.10\n{FILL}a,3.1\n").group_by("v").agg(n=mr.count())

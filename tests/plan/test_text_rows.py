@@ -100,7 +100,7 @@ def test_counts_filter_sort_and_join_on_either_side(corpus, tmp_path):
     assert values(counts.where(count > 50).top(2)) == sorted(frequent, key=lambda pair: -pair[1])[:2]
 
 
-def test_frames_and_parquet(corpus, tmp_path):
+def test_text_results_convert_to_data_frames_and_parquet(corpus, tmp_path):
     pyarrow = pytest.importorskip("pyarrow")
     counts = corpus[0].words().count()
     table = counts.to_arrow(INLINE)

@@ -92,12 +92,12 @@ def test_a_format_reads_one_spelling_alone(read):
     assert column(read(["2026-02-03", "25/12/2025"]).select(day=col("day").date(format="%F"))) == [FEBRUARY, None]
 
 
-def test_the_order_is_looked_for_behind_the_sample(read, monkeypatch):
+def test_the_date_order_is_inferred_from_values_after_the_sample(read, monkeypatch):
     monkeypatch.setattr(text_samples, "SAMPLE_BYTES", 1000)
     assert by_day(read(["03/02/2026 10:00"] * 9000 + ["25/12/2025 10:00"])) == {CHRISTMAS: 1, FEBRUARY: 9000}
 
 
-def test_an_open_order_is_asked_for(read):
+def test_an_ambiguous_date_order_needs_a_format(read):
     values = ["03/02/2026", "03/02/2026"]
     with pytest.raises(mr.UsageError, match=r"'03/02/2026'.*%d/%m/%Y.*%m/%d/%Y") as error:
         read(values, types={"day": "date"})
@@ -110,7 +110,7 @@ def test_an_open_order_is_asked_for(read):
     assert column(read(values).select(day=col("day").date(format=advised(error, "format")))) == [FEBRUARY] * 2
 
 
-def test_orders_that_contradict_each_other_are_asked_for(read):
+def test_contradictory_date_orders_need_a_format(read):
     with pytest.raises(mr.UsageError, match="different orders, such as '25/12/2025' and '12/26/2025'"):
         read(["03/02/2026", "25/12/2025", "12/26/2025"]).with_time("day")
 
@@ -153,7 +153,7 @@ def test_other_text_stays_text(read, capsys, values):
     assert "--type" not in capsys.readouterr().err
 
 
-def test_dates_of_an_open_order_are_compared_as_text_with_a_note(read, capsys):
+def test_dates_of_ambiguous_order_are_compared_as_text_with_a_note(read, capsys):
     assert column(read(["04/01/2026", "03/02/2026"]).agg(day=mr.min("day"))) == ["03/02/2026"]
     assert re.search(r"compared as text.*--type 'day=date\(DMY\)'", capsys.readouterr().err)
 
@@ -212,7 +212,7 @@ def test_a_view_merges_the_latest_time_of_a_history_with_that_of_its_stream(tmp_
         stream.stop()
 
 
-def test_nanoseconds_count(read):
+def test_times_in_text_keep_nanosecond_precision(read):
     values = ["2026-01-15T10:00:00.123456789Z", "2026-01-15T10:00:00.123456001Z"]
     assert column(read(values).where(col("day") == values[0])) == values[:1]
     assert column(read(values).sort_by("day")) == values[::-1]
@@ -317,7 +317,7 @@ def test_a_conversion_says_how_many_values_failed_and_shows_the_first(tmp_path, 
     assert said.startswith(f"mrcore: note: values of day that {what} became null: 701, the first is 'soon' in /")
 
 
-def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
+def test_extract_takes_formats_and_reports_unmatched_lines_and_bad_values(tmp_path, capsys):
     (tmp_path / "a.log").write_text("[25/Dec/2025:10:00:00 +0100] 03.02.26 -\nnoise\nmore noise\n")
     types = {"ts": "timestamp", "day": "date(%d.%m.%y)", "size": int}
     rows = mr.read_text(tmp_path / "a.log").extract(r"(?P<ts>\[.*\]) (?P<day>\S+) (?P<size>\S+)", types)
@@ -330,7 +330,7 @@ def test_extract_tells_of_lines_and_values_and_takes_formats(tmp_path, capsys):
 @pytest.mark.parametrize(
     ("value", "option"), [("1770112800", "unit"), ("1770112800000", "unit"), ("03/02/2026", "format")]
 )
-def test_no_time_at_all_is_an_error_whose_advice_works(tmp_path, value, option):
+def test_a_column_without_valid_times_is_an_error_whose_advice_works(tmp_path, value, option):
     (tmp_path / "a.log").write_text(f"at {value}\n")
     rows = mr.read_text(tmp_path / "a.log").extract(r"at (?P<day>.*)")
     with pytest.raises(mr.InputError, match=rf"with_time\('day'\) found no valid time.*'{value}' in ") as error:
@@ -338,7 +338,7 @@ def test_no_time_at_all_is_an_error_whose_advice_works(tmp_path, value, option):
     assert by_day(rows, **{option: advised(error, option)}) == {FEBRUARY: 1}
 
 
-def test_no_time_at_all_is_an_error_in_both_tiers_and_publishes_nothing(read, tier, tmp_path):
+def test_a_column_without_valid_times_fails_in_both_tiers_and_publishes_nothing(read, tier, tmp_path):
     rows = tier(read(["day 3 of 2/2026"]))
     with pytest.raises(mr.InputError, match=r"'day 3 of 2/2026'.*format='%d"):
         rows.with_time("day").window(mr.Sessions("1d")).agg(n=mr.count()).write_csv(tmp_path / "out", executor=HERE)
@@ -347,7 +347,7 @@ def test_no_time_at_all_is_an_error_in_both_tiers_and_publishes_nothing(read, ti
     assert by_day(rows.where(~col("day").timestamp().is_null())) == {}
 
 
-def test_a_unit_reads_digits_in_rows_whose_types_nobody_knows():
+def test_a_unit_reads_digits_in_rows_of_unknown_types():
     assert by_day(mr.from_items(["1770112800"]).map(lambda text: {"day": text}), unit="s") == {FEBRUARY: 1}
 
 
@@ -362,7 +362,7 @@ def test_numbers_in_another_unit_are_no_times(tmp_path, tier):
     assert by_day(rows.select(day=col("date")), format=advised(error, "format")) == {FEBRUARY: 1}
 
 
-def test_rows_without_a_time_are_told(read, tier, capsys):
+def test_rows_without_a_time_are_reported(read, tier, capsys):
     assert by_day(tier(read(["2026-02-03", "soon", "2026-02-03"]))) == {FEBRUARY: 2}
     values, rows = capsys.readouterr().err.splitlines()
     assert "1, which is 'soon' in " in values and rows.endswith("not a time: 1")
@@ -427,7 +427,7 @@ def test_repeats_in_files_are_left_out_in_any_order_and_no_other_row(tmp_path, t
     assert column(once, "id") == [*"abca"]
 
 
-def test_a_stream_and_the_rows_up_to_its_cut_keep_five_seconds(tmp_path, capsys):
+def test_a_stream_and_a_job_up_to_its_cut_default_to_five_seconds_of_disorder(tmp_path, capsys):
     (tmp_path / "a.csv").write_text("day\n" + "\n".join(SHUFFLED) + "\n")
     rows = mr.read_csv(tmp_path / "a.csv", follow=True)
     days = rows.with_time("day").window(mr.Tumbling("1d")).agg(n=mr.count())

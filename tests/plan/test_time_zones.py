@@ -104,7 +104,7 @@ def test_text_output_has_utc_and_says_so(tmp_path, capsys):
     assert (tmp_path / "local.csv").read_text() == "ts\n2026-01-01T00:30:00\n"
 
 
-def test_calendar_windows(tmp_path, capsys):
+def test_calendar_windows_use_utc_with_a_note_unless_given_a_zone(tmp_path, capsys):
     def first_start(rows, windows):
         return rows.where(col("n") == 0).with_time("ts").window(windows).len().collect(HERE)[0]["window_start"]
 

@@ -41,7 +41,7 @@ def test_two_spellings_get_a_note_whose_remedy_works(read, capsys, meeting, spel
 
 
 @pytest.mark.parametrize("condition", [col("paid") == "true", col("paid") != "false", col("paid").is_in(["true", "t"])])
-def test_a_literal_of_another_spelling(read, capsys, condition):
+def test_a_literal_with_another_spelling_gets_a_note(read, capsys, condition):
     rows = read("a", "True", "False")
     rows.filter(condition)
     assert "is text, so its 'True' differs" in capsys.readouterr().err

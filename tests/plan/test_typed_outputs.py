@@ -132,7 +132,7 @@ def test_files_that_were_converted_apart_are_read_together(tmp_path):
         mr.read_parquet(tmp_path / "*.parquet")
 
 
-def test_when_gives_numbers_of_such_a_column(trips):
+def test_when_gives_numbers_for_a_column_with_markers(trips):
     delay = mr.col("delay")
     choices = [mr.when(mr.col("trip") > 0).then(delay), mr.when(delay == "NA").then(None).otherwise(delay)]
     for choice in choices:

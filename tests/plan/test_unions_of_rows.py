@@ -29,7 +29,7 @@ def test_ints_beside_floats_are_floats(years, tmp_path):
     assert both.join(years[0], on=["k", "amount"]).size(HERE) == 3
 
 
-def test_other_types_that_go_together(tmp_path):
+def test_a_union_widens_dates_to_timestamps_and_decimals_to_one_scale(tmp_path):
     (tmp_path / "x.csv").write_text("day,price\n2026-01-31,1.5\n")
     one = mr.read_csv(tmp_path / "x.csv", types={"day": "date", "price": "decimal(1)"})
     other = mr.read_csv(tmp_path / "x.csv", types={"day": "timestamp", "price": "decimal(2)"})

@@ -47,7 +47,7 @@ def notes(capsys):
 
 @pytest.mark.parametrize("name", ["prices.csv", "prices.csv.gz"])
 @pytest.mark.parametrize("executor", [INLINE, mr.Local(workers=2)])
-def test_a_fraction_among_ints(name, executor, capsys):
+def test_a_late_fraction_widens_an_int_column_to_float(name, executor, capsys):
     rows = mr.read_csv(prices(name=name))
     assert rows.select(price.sum()).collect(executor) == [{"price": TOTAL}]
     (note,) = notes(capsys)
@@ -66,13 +66,13 @@ def test_all_columns_are_widened_at_once(capsys):
     assert (rows[0], len(notes(capsys))) == ({"a": 1.0, "b": "1", "c": 1.0}, 1)
 
 
-def test_numbers_with_markers():
+def test_a_column_of_numbers_with_markers_is_widened():
     text = "price\n" + "NA\n1\n" * ROWS + "12.5\n"
     rows = mr.read_csv(write("gaps.csv", text)).select(cost=price)
     assert rows.select(mr.col("cost").sum()).collect(INLINE) == [{"cost": ROWS + 12.5}]
 
 
-def test_a_file_beyond_the_sampled_ones(tmp_path):
+def test_a_value_in_an_unsampled_file_widens_its_column(tmp_path):
     (tmp_path / "many").mkdir()
     for number in range(70):
         write(f"many/{number:02}.csv", f"price\n{12.5 if number == 69 else 1}\n")
@@ -102,7 +102,7 @@ def test_the_result_is_that_of_inference_from_all_rows(query, form):
     assert repr(QUERIES[query](mr.read_files(path)).collect(INLINE)) == repr(expected)
 
 
-def test_other_ways_to_run_a_job():
+def test_widening_works_for_every_way_to_run_a_job():
     total = mr.read_csv(prices()).select(price.sum())
     assert mr.read_csv("prices.csv")["price"].sum() == TOTAL
     assert total.submit(executor=INLINE).wait().elements == [{"price": TOTAL}]
@@ -117,14 +117,14 @@ def test_arguments_count_as_they_were_at_the_call():
     assert selected.collect(INLINE)[LATE] == {"price": 12.5}
 
 
-def test_a_long_chain_of_steps():
+def test_widening_works_through_a_long_chain_of_steps():
     rows = mr.read_csv(prices())
     for _ in range(1200):
         rows = rows.limit(ROWS)
     assert rows.collect(INLINE)[LATE]["price"] == 12.5
 
 
-def test_json_values_of_other_types():
+def test_late_json_values_of_other_types_widen_their_column():
     assert mr.read_jsonl(events({"price": "x"})).collect(INLINE)[LATE - 1 : LATE + 1] == [
         {"id": LATE - 1, "price": 1},
         {"id": LATE, "price": "x"},
@@ -133,7 +133,7 @@ def test_json_values_of_other_types():
     assert lists.explode("price").select(price.sum()).collect(INLINE) == [{"price": TOTAL}]
 
 
-def test_a_new_json_key(tmp_path, capsys):
+def test_a_late_json_key_becomes_a_column(tmp_path, capsys):
     rows = mr.read_jsonl(events({"price": 1, "coupon": {"off": 5}}))
     assert rows.collect(INLINE)[0] == {"id": 0, "price": 1}
     assert not notes(capsys)
@@ -144,20 +144,20 @@ def test_a_new_json_key(tmp_path, capsys):
     assert sorted(path.name for path in tmp_path.iterdir()) == ["events.jsonl", "out.csv"]
 
 
-def test_a_key_that_no_row_has(capsys):
+def test_a_key_that_no_row_has_is_an_error_with_a_suggestion(capsys):
     with pytest.raises(mr.UsageError, match=r"no column 'prise': did you mean 'price'\? The columns are id, price$"):
         mr.read_jsonl(events({"price": 1})).select("prise")
     assert not notes(capsys)
 
 
-def test_all_rows_of_json_with_long_lines():
+def test_full_inference_reads_json_with_long_lines():
     rows = [{"a": 1}, {"a": 1, "long": [1] * 20_000, "b": 1.5}, {"c": True}]
     for text in "\n".join(map(json.dumps, rows)), json.dumps(rows, indent=1):
         schema = mr.read_jsonl(write("long.json", text), infer_schema_length=None).schema
         assert schema == {"a": "int", "long": "json", "b": "float", "c": "bool"}
 
 
-def test_all_rows_of_csv_with_line_ends_in_quotes():
+def test_full_inference_reads_csv_with_quoted_line_ends():
     text = "note,n\n" + '"a,b\nc,d\n",1\n' * ROWS + '"' + "x,y\n" * 2000 + '",2\nlast,2.5'
     assert mr.read_csv(write("quoted.csv", text), infer_schema_length=None).schema == {"note": "string", "n": "float"}
 
@@ -231,7 +231,7 @@ def test_resuming_keeps_the_work_of_the_second_run(monkeypatch):
     assert mr.read_jsonl("out/").select(price.sum()).collect(INLINE) == [{"price": TOTAL}]
 
 
-def test_union_by_name():
+def test_union_by_name_reads_files_with_different_columns():
     paths = [write("a.csv", "id,name\n1,ann\n"), write("b.csv", "size,id\n2.5,2\n"), write("c.csv.gz", "name\ncid\n")]
     with pytest.raises(mr.InputError, match=r"different columns.*union_by_name=True"):
         mr.read_csv(paths)
@@ -263,7 +263,7 @@ def test_a_job_that_cannot_start_again_looks_at_all_numbers_with_markers_first(l
         assert str(table["price"][LATE]) == late
 
 
-def test_a_late_fraction_with_a_decimal_comma():
+def test_a_late_fraction_with_a_decimal_comma_widens_its_column():
     write("a.csv", "id;price\n" + "".join(f"{n};{'12,5' if n == LATE else 1}\n" for n in range(ROWS)))
     for rows in mr.read_csv("a.csv"), mr.read_csv("a.csv", infer_schema_length=None):
         assert rows.select(price.sum()).collect(INLINE) == [{"price": TOTAL}]

@@ -104,7 +104,7 @@ VERBS = [
 
 @pytest.mark.parametrize("verb", VERBS)
 @pytest.mark.parametrize("change", [replace, touch])
-def test_of_every_native_verb(path, tmp_path, refused, verb, change):
+def test_a_changed_input_fails_every_native_verb(path, tmp_path, refused, verb, change):
     sink = MemorySink()
     with refused:
         run_verb(verb((path,)), Options(0, SPLIT, os.fsencode(tmp_path)), sink, meddler(change, path))
@@ -113,14 +113,14 @@ def test_of_every_native_verb(path, tmp_path, refused, verb, change):
 
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize("after", [1, 4])
-def test_in_every_way_between_two_tasks_and_after_the_last_one(path, tmp_path, refused, change, after):
+def test_any_input_change_between_tasks_or_after_the_last_one_fails_the_job(path, tmp_path, refused, change, after):
     out = os.fsencode(tmp_path / "out")
     with refused:
         run_verb(counts((path,)), Options(0, SPLIT), DirectorySink(out), meddler(change, path, after), parts=2)
     assert not os.path.exists(out)
 
 
-def test_with_workers(path, tmp_path, refused):
+def test_a_changed_input_fails_a_job_with_workers(path, tmp_path, refused):
     sink = DirectorySink(os.fsencode(tmp_path / "out"))
     with refused:
         run_verb(counts((path,)), Options(2, SPLIT), sink, meddler(replace, path), parts=2)
@@ -140,7 +140,7 @@ class Reads(mr.MapReduce):
 
 @pytest.mark.parametrize("source", [mr.read_text, lambda path: mr.read_text(path).words(tokenizer="unicode")])
 @pytest.mark.parametrize("single", [False, True])
-def test_of_users_functions(path, tmp_path, refused, source, single):
+def test_a_changed_input_fails_a_job_with_user_functions(path, tmp_path, refused, source, single):
     pairs = source(path).map(lambda line: (line, 1)).reduce_by_key(mr.Sum())
     sink = MemorySink() if single else DirectorySink(os.fsencode(tmp_path / "out"))
     with refused:
@@ -149,7 +149,7 @@ def test_of_users_functions(path, tmp_path, refused, source, single):
     assert not single or sink.parts == []
 
 
-def test_elements_that_are_collected(path, refused):
+def test_a_changed_input_fails_collect(path, refused):
     def change(line):
         if line.startswith(b"019999"):
             touch(path)
@@ -159,7 +159,7 @@ def test_elements_that_are_collected(path, refused):
         mr.read_text(path).map(change).collect(mr.Inline())
 
 
-def test_a_file_that_a_function_itself_changes_at_its_last_record(path, tmp_path, refused):
+def test_an_input_changed_by_a_function_at_its_last_record_fails_the_job(path, tmp_path, refused):
     class Touches(mr.MapReduce):
         def map(self, record, ctx):
             if record.startswith(b"000001"):
@@ -171,7 +171,7 @@ def test_a_file_that_a_function_itself_changes_at_its_last_record(path, tmp_path
     assert os.listdir(tmp_path) == ["in"]
 
 
-def test_a_reader_looks_when_it_opens_and_when_it_has_read(path):
+def test_a_reader_checks_for_changes_before_and_after_reading(path):
     (source,) = find_inputs([path])
     with open_input(source.path, source.state):
         pass
@@ -182,7 +182,7 @@ def test_a_reader_looks_when_it_opens_and_when_it_has_read(path):
         raise AssertionError("opened")
 
 
-def test_another_name_of_the_same_file_is_the_same(path, tmp_path):
+def test_an_input_replaced_by_its_own_hard_link_is_unchanged(path, tmp_path):
     (source,) = find_inputs([path])
     os.link(path, tmp_path / "other")
     os.replace(tmp_path / "other", path)
@@ -197,7 +197,7 @@ def test_streams_have_no_state_that_could_change(tmp_path):
     check_unchanged(sources)
 
 
-def test_where_a_folder_was_there_is_a_file(tmp_path):
+def test_an_input_folder_replaced_by_a_file_is_an_error(tmp_path):
     (tmp_path / "folder").mkdir()
     (tmp_path / "folder" / "in").write_bytes(b"a")
     sources = find_inputs([str(tmp_path / "folder")])

@@ -73,7 +73,7 @@ def test_an_ordered_result_is_sorted_as_a_whole_for_any_number_of_ranges(
 
 @pytest.mark.parametrize("workers", [0, 2])
 @pytest.mark.parametrize("reducers", [1, 5])
-def test_the_top_of_all_partitions(source, whole, tmp, workers, reducers):
+def test_top_selects_across_all_partitions(source, whole, tmp, workers, reducers):
     best = sorted((-count, word) for word, count in Counter(whole.split()).items())[:17]
     sink = MemorySink()
     result = run_verb(counts((str(source),), top=17), Options(workers, 40_000, tmp), sink, parts=reducers)
@@ -91,7 +91,7 @@ def test_no_input_at_all_is_an_empty_result(tmp, tmp_path, workers):
         assert (b"".join(sink.parts), result.counters["tokens"]) == (b"", 0)
 
 
-def test_its_events_tell_the_story(source, tmp, tmp_path):
+def test_events_record_the_course_of_a_job(source, tmp, tmp_path):
     told = []
     sink = DirectorySink(os.fsencode(tmp_path / "out"))
     run_verb(counts((str(source),)), Options(0, 100_000, tmp), sink, JobControl(told.append), parts=2)
@@ -119,7 +119,7 @@ def interrupted(job, options, sink, when):
 
 
 @pytest.mark.parametrize(("workers", "when"), [*((0, when) for when in MOMENTS), (2, Planned)])
-def test_an_interrupt_leaves_nothing_where_nothing_could_be_gone_on_with(source, tmp, tmp_path, when, workers):
+def test_an_interrupt_leaves_nothing_if_the_job_cannot_be_resumed(source, tmp, tmp_path, when, workers):
     sink = DirectorySink(os.fsencode(tmp_path / "out"))
     assert interrupted(counts((str(source),)), Options(workers, 50_000, tmp), sink, when) == []
     assert not os.path.exists(tmp_path / "out")
@@ -132,7 +132,7 @@ def test_an_interrupt_leaves_nothing_of_a_result_in_memory(source, tmp, tmp_path
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("when", MOMENTS[1:])
-def test_an_interrupt_leaves_what_a_resumed_run_goes_on_with(source, whole, tmp, tmp_path, count_lines, when):
+def test_an_interrupt_keeps_the_work_needed_to_resume(source, whole, tmp, tmp_path, count_lines, when):
     out = os.fsencode(tmp_path / "out")
     job = counts((str(source),))
     options = Options(2, 50_000, tmp)

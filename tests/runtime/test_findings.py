@@ -24,7 +24,7 @@ def test_the_note_has_the_total_and_the_first_example_for_any_split(tmp_path, ca
     assert capsys.readouterr().err == said
 
 
-def test_a_stream_tells_the_first_time_and_counts_on(tmp_path, capsys):
+def test_a_stream_reports_the_first_finding_and_keeps_counting(tmp_path, capsys):
     (tmp_path / "a.csv").write_text("n\n2\n3\n5\n")
     rows = mr.read_csv(tmp_path / "a.csv", follow=True).map(look)
     stream = mr.submit([rows.write_jsonl(tmp_path / "out", run=False)], state=tmp_path / "state", executor=mr.Inline())

@@ -35,7 +35,7 @@ def refused(said):
     return pytest.raises(OutputExistsError, match=said)
 
 
-def test_the_same_job_is_done(source, out):
+def test_an_unchanged_finished_job_is_not_run_again(source, out):
     first = run(out, source)
     before = times(out)
     again = run(out, source)
@@ -45,13 +45,13 @@ def test_the_same_job_is_done(source, out):
     assert again.was_complete and not first.was_complete
 
 
-def test_how_the_input_was_split_shows_in_no_byte_of_it(source, out):
+def test_the_output_bytes_do_not_depend_on_the_input_splits(source, out):
     first = run_verb(counts((source,)), Options(0, 100), DirectorySink(out, resume=True), parts=2)
     again = run_verb(counts((source,)), Options(0, 200), DirectorySink(out, resume=True), parts=2)
     assert again.was_complete and again.counters == first.counters
 
 
-def test_whatever_changed_is_named(source, out):
+def test_each_change_since_a_finished_run_is_named(source, out):
     run(out, source)
     before = times(out)
     with refused("cannot resume: .*out: --reducers is 3, was 2: undo the change, or start over with --overwrite"):
@@ -85,7 +85,7 @@ def test_a_result_that_is_damaged_is_not_done(source, out):
 
 
 @pytest.mark.parametrize("how", ["gone", "cut", "fifo", "link"])
-def test_without_a_sound_identity_it_is_not_known_what_it_was_made_from(source, out, how):
+def test_an_output_without_a_valid_identity_is_not_reused(source, out, how):
     run(out, source)
     identity = os.path.join(out, b"_identity")
     os.rename(identity, identity + b".aside")
@@ -101,7 +101,7 @@ def test_without_a_sound_identity_it_is_not_known_what_it_was_made_from(source, 
     assert how != "gone" or "has no record of its inputs" in str(error.value)
 
 
-def test_what_another_program_made_is_none_of_ours(source, out):
+def test_the_output_of_another_program_is_refused(source, out):
     os.mkdir(out)
     open(os.path.join(out, b"_SUCCESS"), "wb").close()
     open(os.path.join(out, b"part-00000"), "wb").close()
@@ -136,7 +136,7 @@ def lengths(factor):
 
 
 @pytest.mark.parametrize("executor", [mr.Inline(), mr.Local(1)], ids=["inline", "local"])
-def test_users_functions(source, tmp_path, executor):
+def test_a_finished_job_with_user_functions_is_reused_unless_its_code_changed(source, tmp_path, executor):
     def go(factor):
         return mr.run(lengths(factor), source, tmp_path / "out", executor=executor, resume=True)
 
@@ -148,7 +148,7 @@ def test_users_functions(source, tmp_path, executor):
         go(2)
 
 
-def test_a_chain_of_several_stages(source, tmp_path):
+def test_a_finished_multistage_job_is_reused_unless_its_code_changed(source, tmp_path):
     def go(step):
         chain = mr.read_text(source).map(lambda line: (line[:1], step)).reduce_by_key(mr.Sum()).group_by_key()
         return chain.map(lambda pair: (pair[0], set(pair[1]))).write_tsv(
@@ -160,7 +160,7 @@ def test_a_chain_of_several_stages(source, tmp_path):
         go(2)
 
 
-def test_the_command_ends_with_0_and_without_a_word(shell):
+def test_the_command_exits_silently_with_status_0_for_a_finished_job(shell):
     shell.write("x", b"a b a")
     for args in (("wordcount",), ("ngrams", "-n", "2"), ("index", "--counts")):
         for _ in range(2):

@@ -139,7 +139,7 @@ def test_a_job_with_workers_and_an_output_folder_runs_again_without_half_a_line(
 
 
 @pytest.mark.parametrize("is_open", [False, True])
-def test_of_a_gzip_log_the_complete_lines_count(tmp_path, is_open):
+def test_only_complete_lines_of_a_gzip_log_are_read(tmp_path, is_open):
     path = tmp_path / "in.gz"
     packer = zlib.compressobj(wbits=31)
     first = packer.compress(b"word\n" * COUNT + b"wo") + packer.flush(zlib.Z_SYNC_FLUSH)
@@ -167,7 +167,7 @@ def test_an_interrupted_job_is_resumed_with_the_lines_that_it_began_with(tmp_pat
         run(JobControl())
 
 
-def test_of_a_large_file_samples_show_that_it_was_written_anew(tmp_path, monkeypatch):
+def test_samples_detect_that_a_large_file_was_rewritten(tmp_path, monkeypatch):
     monkeypatch.setattr(growing, "CHECKED_BYTES", 160)
     path = tmp_path / "in"
     path.write_bytes(b"word\n" * COUNT)
@@ -175,7 +175,7 @@ def test_of_a_large_file_samples_show_that_it_was_written_anew(tmp_path, monkeyp
         collect(mr.read_text(path), once(Planned, lambda: path.write_bytes(b"lion\n" * 2 * COUNT)))
 
 
-def test_a_worker_elsewhere_knows_a_file_that_has_grown_and_takes_no_other_for_it(tmp_path):
+def test_a_remote_worker_accepts_a_grown_file_but_not_a_different_one(tmp_path):
     path = tmp_path / "in"
     path.write_bytes(b"old\n")
     with open(path, "rb") as file:

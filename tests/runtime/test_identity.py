@@ -79,7 +79,7 @@ def mine(line):
     ],
     ids=["counts", "top", "index", "distinct", "functions"],
 )
-def test_what_was_written_is_read_and_is_the_same_job(job, files, path):
+def test_an_identity_survives_a_round_trip(job, files, path):
     now = identity(job, files, None if job == distinct(()) else 4, split=1 << 20)
     write_identity(path, now)
     assert read_identity(path) == now
@@ -93,11 +93,11 @@ def test_text_that_is_not_unicode_is_written_too(path):
     assert difference(read_identity(path), odd) is None
 
 
-def test_nothing_there_is_none(path):
+def test_a_missing_identity_reads_as_none(path):
     assert read_identity(path) is None
 
 
-def test_a_sealed_file_of_something_else_is_damage_and_one_of_another_version_says_which(path):
+def test_a_foreign_sealed_file_is_corrupt_and_another_version_is_named(path):
     for content in (b"", b"\xc1", msgspec.msgpack.encode({"version": mrcore.__version__}), msgspec.msgpack.encode([1])):
         write_sealed(path, content)
         with pytest.raises(
@@ -138,7 +138,7 @@ def test_inputs_are_known_by_size_time_and_inode(files):
         assert state == InputState(path, 10, found.st_mtime_ns, found.st_ino)
 
 
-def test_what_was_done_to_an_input_is_said(files):
+def test_the_kind_of_change_to_an_input_is_reported(files):
     job = counts(())
     old = identity(job, files)
     name = os.fsdecode(files[1])
@@ -176,7 +176,7 @@ def test_what_was_done_to_an_input_is_said(files):
         ((), (), None),
     ],
 )
-def test_inputs_that_come_and_go(old, new, said):
+def test_added_and_removed_inputs_are_reported(old, new, said):
     assert difference(of_inputs(*old), of_inputs(*new)) == said
 
 
@@ -238,7 +238,7 @@ def test_a_redirected_standard_input_is_the_file_behind_it_whichever_process_rea
         (counts(()), counts((b"other",)), None),
     ],
 )
-def test_another_question_is_named(old, new, said):
+def test_a_different_query_is_reported(old, new, said):
     assert difference(identity(old), identity(new)) == said
 
 
@@ -283,7 +283,7 @@ def test_the_digest_of_a_stage_holds_all_that_it_reads():
     assert [old == new for old, new in zip(base, digests(other, mine), strict=True)] == [False, False]
 
 
-def test_what_is_first_is_said():
+def test_only_the_first_difference_is_reported():
     old = Identity("0.2", "3.11", {"verb": "wordcount", "reducers": 1}, STAGES, (A,))
     changes = {"job": {"verb": "index", "reducers": 2}, "inputs": ()}
     said = []

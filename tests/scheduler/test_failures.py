@@ -32,7 +32,7 @@ def test_the_time_limit_of_a_reader_begins_when_its_inputs_are_there(told):
     assert pass_seconds(told, 6) == [(6, reader)]
 
 
-def test_the_time_limit_forgives_what_the_coordinator_slept(told):
+def test_the_time_limit_excludes_pauses_of_the_coordinator(told):
     told.worker("w", slots=3)
     told.submit(*EARLY, timeout_ns=5 * S)
     first, second, reader = told.running

@@ -50,7 +50,7 @@ def test_a_final_output_of_a_held_job_that_is_lost_is_made_again_with_what_it_re
     assert second not in told.running
 
 
-def test_a_loss_that_is_told_twice_or_of_an_older_attempt_changes_nothing(told):
+def test_a_duplicate_or_stale_loss_report_changes_nothing(told):
     told.worker("w")
     told.submit(StageSpec(1), hold=True)
     (only,) = finish_all(told)
@@ -91,7 +91,7 @@ def end_process(told, worker, text=""):
 @pytest.mark.parametrize(
     ("text", "said"), [("pid 7, killed by SIGKILL", "pid 7, killed by SIGKILL"), ("", "the process of worker w died")]
 )
-def test_how_the_last_process_ended_is_why_the_job_failed(told, text, said):
+def test_the_failure_reason_of_a_job_is_how_its_last_process_ended(told, text, said):
     told.worker("w")
     told.submit(StageSpec(1), attempts_max=1)
     end_process(told, "w", text)

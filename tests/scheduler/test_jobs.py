@@ -22,7 +22,7 @@ def test_the_longest_chain_of_stages_without_tasks_is_done_at_once(told):
     assert [end.outcome for end in told.said(do.EndJob)] == ["succeeded"]
 
 
-def test_a_stage_without_tasks_is_done_when_what_it_reads_is(told):
+def test_a_stage_without_tasks_is_done_when_its_inputs_are(told):
     told.worker("w", slots=2)
     told.submit(StageSpec(2), StageSpec(0, (0,), fetch_from_percent=0))
     finish_one(told)
@@ -34,7 +34,7 @@ def test_a_stage_without_tasks_is_done_when_what_it_reads_is(told):
     assert [end.outcome for end in told.said(do.EndJob)] == ["succeeded"]
 
 
-def test_the_longest_chain_goes_on_after_a_crash(told):
+def test_the_longest_chain_resumes_after_a_crash(told):
     told.submit(*chain(1))
     told.worker("w")
     for _ in range(STAGES_MAX - 1):
@@ -131,7 +131,7 @@ def test_counters_of_ever_new_names_end_the_job_before_they_fill_the_memory(told
     assert ended.outcome == "failed" and "more than 10000 names of counters" in ended.error
 
 
-def test_a_job_that_is_submitted_again_is_treated_as_the_last_word_says(told):
+def test_a_resubmitted_job_uses_its_latest_options(told):
     told.worker("w")
     told.submit(StageSpec(1), attempts_max=1, backoff_ns=0)
     assert told.submit(StageSpec(1), attempts_max=1, backoff_ns=0) == [], "nothing is new"

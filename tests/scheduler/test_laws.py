@@ -183,7 +183,7 @@ class Chaos:
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("seeds", [range(40), range(40, 80)], ids=str)
-def test_events_in_any_order(seeds):
+def test_scheduler_invariants_hold_for_events_in_any_order(seeds):
     fired = {}
     for seed in seeds:
         chaos = Chaos(seed)

@@ -7,7 +7,7 @@ from mrcore.scheduler.spec import StageSpec
 S = 1_000_000_000
 
 
-def test_an_attempt_that_is_not_listed_is_dropped_though_strangers_are_listed_in_its_place(told):
+def test_an_unlisted_attempt_is_dropped_even_if_unknown_attempts_are_listed(told):
     told.worker("w")
     told.submit(StageSpec(1))
     (attempt,) = told.running

@@ -96,7 +96,7 @@ def test_a_reader_that_reaches_no_holder_loses_its_attempt(told):
     assert not outcome(told)
 
 
-def test_full_disks_interrupt_the_job_and_are_tried_again_when_it_goes_on(told):
+def test_full_disks_interrupt_the_job_and_are_retried_when_it_resumes(told):
     for name in ("a", "b"):
         told.worker(name, keeps_outputs=True)
     told.submit(StageSpec(1))

@@ -136,14 +136,14 @@ def test_a_thousand_idle_workers_are_not_asked_one_by_one_for_what_fits_none(tol
     assert asked["_start_of"] == 20 and asked["fits"] == 40, "one worker, for all alike, and only for open stages"
 
 
-def test_who_waits_for_inputs_takes_room_that_nobody_before_it_can_use(told):
+def test_a_task_awaiting_inputs_takes_capacity_that_no_upstream_task_can_use(told):
     """A map task runs and another one is too large beside it: two readers are small enough to fetch meanwhile."""
     told.worker("w", slots=3, memory_bytes=10)
     told.submit(StageSpec(3, memory_bytes=6), StageSpec(9, (0,), memory_bytes=2, fetch_from_percent=0))
     assert told.placed() == [("w", 0, 0), ("w", 1, 0), ("w", 1, 1)]
 
 
-def test_who_waits_for_inputs_takes_no_room_that_another_job_can_use(told):
+def test_a_task_awaiting_inputs_takes_no_capacity_that_another_job_can_use(told):
     told.worker("w", slots=3)
     told.submit(StageSpec(2), job="map", hold=True)
     told.submit(StageSpec(2, fetch_from_percent=50, reads_steps=(("map", 0),)), job="merge")
@@ -154,7 +154,7 @@ def test_who_waits_for_inputs_takes_no_room_that_another_job_can_use(told):
     assert Counter(attempt.job for attempt in told.running) == {"map": 1, "other": 1, "merge": 1}
 
 
-def test_who_waits_for_inputs_makes_room_for_a_job_that_comes_later(told):
+def test_a_task_awaiting_inputs_yields_to_a_later_job(told):
     told.worker("w", slots=2)
     told.submit(StageSpec(2), StageSpec(1, (0,), fetch_from_percent=50), job="slow")
     told.finish(next(iter(told.running)))
@@ -169,7 +169,7 @@ def test_who_waits_for_inputs_makes_room_for_a_job_that_comes_later(told):
     assert ("later", 0, 0) in [attempt[:3] for attempt in told.running]
 
 
-def test_who_waits_for_inputs_leaves_the_room_of_those_before_it(told):
+def test_a_task_awaiting_inputs_leaves_capacity_for_upstream_tasks(told):
     """Two readers would leave 5 bytes and no slot, of which the next map task needs 6 and one."""
     told.worker("w", slots=2, memory_bytes=10)
     told.submit(StageSpec(3, memory_bytes=6), StageSpec(9, (0,), memory_bytes=5, fetch_from_percent=0))

@@ -17,7 +17,7 @@ def stopped(told):
     return [action.attempt for action in told.said(do.CancelAttempt)]
 
 
-def test_a_worker_that_never_heard_of_its_new_generation_goes_on_from_the_old_one(told):
+def test_a_worker_that_missed_its_new_generation_resumes_from_the_old_one(told):
     told.worker("w")
     told.submit(StageSpec(1))
     (attempt,) = told.running
@@ -29,7 +29,7 @@ def test_a_worker_that_never_heard_of_its_new_generation_goes_on_from_the_old_on
     assert stopped(told) == [attempt], "another process has this name"
 
 
-def test_a_worker_that_comes_back_smaller_begins_anew(told):
+def test_a_worker_that_rejoins_with_less_capacity_starts_over(told):
     told.worker("w", slots=2)
     told.submit(StageSpec(2))
     told.come_back("w", *told.running, slots=1)
@@ -37,7 +37,7 @@ def test_a_worker_that_comes_back_smaller_begins_anew(told):
 
 
 @pytest.mark.parametrize("keeps_outputs", [False, True])
-def test_an_output_that_counts_is_left_alone_when_its_worker_says_its_end_again(told, keeps_outputs):
+def test_a_repeated_completion_report_leaves_a_committed_output_alone(told, keeps_outputs):
     told.worker("w", keeps_outputs=keeps_outputs)
     told.submit(StageSpec(1), StageSpec(1, (0,)))
     (attempt,) = told.running
@@ -60,7 +60,7 @@ def test_a_new_coordinator_adopts_no_more_than_there_is_room_for(told):
     assert (resumed(told), stopped(told), told.placed()) == ([first], [second], [])
 
 
-def test_an_output_that_was_lost_is_not_adopted_when_its_worker_says_its_end_again(told):
+def test_a_repeated_completion_report_does_not_restore_a_lost_output(told):
     told.worker("w")
     told.submit(StageSpec(1), StageSpec(1, (0,)))
     (attempt,) = told.running

@@ -46,7 +46,7 @@ def test_equal_tasks_of_two_to_five_seconds_never_get_a_second_attempt(told, rep
 
 
 @pytest.mark.parametrize("reports", [True, False], ids=["progress is reported", "no progress is reported"])
-def test_tasks_of_a_slow_worker_get_one_each_and_the_job_ends_early(told, reports):
+def test_tasks_of_a_slow_worker_get_a_second_attempt_and_the_job_ends_early(told, reports):
     for name in ("slow", "b", "c", "d"):
         told.worker(name)
     told.submit(StageSpec(20, task_bytes=BYTES))
@@ -55,7 +55,7 @@ def test_tasks_of_a_slow_worker_get_one_each_and_the_job_ends_early(told, report
     assert told.now_ns < 20 * S
 
 
-def test_a_worker_that_lies_of_its_progress_gets_away_with_it_only_for_so_long(told):
+def test_false_progress_reports_delay_speculation_only_for_a_limited_time(told):
     for name in ("liar", "b", "c"):
         told.worker(name)
     told.submit(StageSpec(9, task_bytes=BYTES))
@@ -77,7 +77,7 @@ def slow_task_and_free_worker(told, **options):
         told.finish(next(attempt for attempt, start in told.running.items() if start.worker == "b"))
 
 
-def test_the_first_of_two_is_committed_and_the_other_is_told_to_stop(told):
+def test_the_first_of_two_attempts_is_committed_and_the_other_is_cancelled(told):
     slow_task_and_free_worker(told)
     told.wait(4)
     first, second = told.running
@@ -90,7 +90,7 @@ def test_the_first_of_two_is_committed_and_the_other_is_told_to_stop(told):
     assert [type(action) for action in told.actions] == [do.DiscardOutput]
 
 
-def test_when_one_of_two_fails_the_other_goes_on_and_nothing_waits(told):
+def test_when_one_of_two_attempts_fails_the_other_continues_without_delay(told):
     slow_task_and_free_worker(told)
     told.wait(4)
     first, second = told.running
@@ -100,13 +100,13 @@ def test_when_one_of_two_fails_the_other_goes_on_and_nothing_waits(told):
     assert told.scheduler.ledger.jobs["j"].outcome == "succeeded"
 
 
-def test_a_job_may_go_without(told):
+def test_a_job_can_disable_speculation(told):
     slow_task_and_free_worker(told, speculate=False)
     told.wait(100)
     assert len(told.running) == 1
 
 
-def test_after_a_crash_those_that_finished_since_then_are_compared_with(told):
+def test_speculation_after_a_crash_compares_with_tasks_finished_since_then(told):
     for name in "abcd":
         told.worker(name)
     told.submit(StageSpec(100))
@@ -121,7 +121,7 @@ def test_after_a_crash_those_that_finished_since_then_are_compared_with(told):
     assert [attempt[:3] for attempt in doubled] == [slow[:3]]
 
 
-def test_with_nothing_to_compare_with_nothing_is_slow(told_with):
+def test_no_attempt_counts_as_slow_without_a_baseline(told_with):
     told = told_with(speculation_done_min=0, speculation_done_percent=0, tick_ns=S)
     told.worker("w", slots=2)
     told.submit(StageSpec(1))
@@ -160,7 +160,7 @@ def test_no_second_attempt_takes_a_slot_from_a_pending_task(told):
     assert {start.is_speculative for start in told.running.values()} == {False}
 
 
-def test_who_waited_for_inputs_is_not_slow_for_that(told):
+def test_waiting_for_inputs_does_not_make_an_attempt_slow(told):
     """Three readers have waited for a map task for a minute; they are compared by what they did since."""
     for number in range(6):
         told.worker(f"w{number}")

@@ -19,7 +19,7 @@ def test_states_and_events_are_numbered_as_the_rows_name_them():
     assert [table.state("gone"), table.event("pushed")] == [2, 0]
 
 
-def test_a_machine_steps_and_counts():
+def test_a_state_machine_follows_and_counts_its_transitions():
     machine = Machine(Table("door", "shut", ("gone",), DOOR))
     state = 0
     for event in (0, 0, 1, 0, 2):
@@ -27,7 +27,7 @@ def test_a_machine_steps_and_counts():
     assert (state, machine.fired) == (2, [2, 1, 1, 1])
 
 
-def test_what_a_table_does_not_know_is_a_defect_and_says_so():
+def test_an_unknown_transition_is_reported_as_a_defect():
     machine = Machine(Table("door", "shut", ("gone",), DOOR))
     with pytest.raises(AssertionError, match="a door in state shut .* event pulled"):
         machine.step(0, 1)
@@ -42,12 +42,12 @@ def test_what_a_table_does_not_know_is_a_defect_and_says_so():
         ([*DOOR, Row("ajar", "pushed", "open", "")], "ajar of a door is unreachable"),
     ],
 )
-def test_a_table_that_makes_no_sense(rows, why):
+def test_an_invalid_transition_table_is_refused(rows, why):
     with pytest.raises(ValueError, match=why):
         Table("door", "shut", ("gone",), rows)
 
 
 @pytest.mark.parametrize("kind", [attempt, job, stage, task, worker], ids=["attempt", "job", "stage", "task", "worker"])
-def test_every_row_of_ours_says_why_and_every_state_fits_a_byte(kind):
+def test_every_transition_has_a_reason_and_every_state_fits_a_byte(kind):
     assert all(row.why for row in kind.TABLE.rows)
     assert len(kind.TABLE.states) < 256

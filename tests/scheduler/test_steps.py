@@ -101,7 +101,7 @@ def test_stages_that_cannot_be_read_are_refused(told, reads, why):
     assert end.outcome == "failed" and why in end.error
 
 
-def test_a_published_output_has_no_holder_in_later_lives_and_its_readers_learn_the_new_place(told):
+def test_a_published_output_has_no_holder_after_a_restart_and_readers_learn_its_place(told):
     told.worker("w", keeps_outputs=True)
     told.submit(StageSpec(1), job="first", hold=True)
     finish_all(told)
@@ -139,7 +139,7 @@ def test_an_output_without_a_file_needs_no_holder(told):
     ],
     ids=str,
 )
-def test_several_readers_or_one_often_say_that_a_holder_serves_nobody(told, readers, is_dark):
+def test_a_holder_counts_as_unreachable_after_several_or_repeated_reports(told, readers, is_dark):
     told.worker("w", slots=12, keeps_outputs=True)  # holds all outputs
     told.submit(StageSpec(12), hold=True)
     finish_all(told)
@@ -155,7 +155,7 @@ def test_several_readers_or_one_often_say_that_a_holder_serves_nobody(told, read
     assert ("w" in told.scheduler._core.avoided) == is_dark
 
 
-def test_a_reader_that_reaches_nobody_takes_one_holder_away_at_most(told):
+def test_an_isolated_reader_causes_the_loss_of_at_most_one_holder(told):
     for name in "wvr":
         told.worker(name, slots=9, keeps_outputs=True)
     told.submit(StageSpec(27), hold=True)

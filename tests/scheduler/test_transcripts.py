@@ -15,7 +15,7 @@ TRANSCRIPTS = sorted(Path(__file__).with_name("transcripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
-def test_transcript(path: Path) -> None:
+def test_each_transcript_replays_as_written(path: Path) -> None:
     written = path.read_text(encoding="utf-8")
     played = play(written)
     if os.environ.get("MRCORE_UPDATE_TRANSCRIPTS"):
@@ -27,7 +27,7 @@ def test_transcript(path: Path) -> None:
 @pytest.mark.parametrize(
     "line", ["w9 finishes j.0.0.0", "w1 sings", "worker", "at noon nothing", "job j stages three", "at 0.5s nothing"]
 )
-def test_a_line_that_says_nothing_known_is_named(line: str) -> None:
+def test_an_unknown_transcript_line_is_named(line: str) -> None:
     with pytest.raises(ValueError, match="line 4: "):
         play(f"coordinator starts\nworker w1 registers\nat 1s nothing\n{line}\n")
 
@@ -39,7 +39,7 @@ def test_a_worker_ends_only_what_it_runs() -> None:
     assert play(f"{story}w1@1.1 finishes j.0.0.0\n").endswith("finishes j.0.0.0\n")
 
 
-def test_old_answers_and_remarks_are_no_input() -> None:
+def test_recorded_answers_and_comments_are_ignored_as_input() -> None:
     story = "# A worker comes.\ncoordinator starts\n    nonsense\n\nworker w1 registers\n"
     assert play(story) == play(play(story))
     assert "nonsense" not in play(story)

@@ -50,7 +50,7 @@ def test_an_output_counts_when_two_workers_agree_and_its_holder_is_one_of_them(t
     "more",
     [{"counters": {"n": 2}}, {"result": b"r"}, {"output_bytes": 2}, {"output_check": 3}, {"output_digest": b"b"}],
 )
-def test_all_that_an_attempt_says_of_its_task_is_compared(told, more):
+def test_every_result_field_of_an_attempt_is_compared(told, more):
     begin(told)
     same = {"counters": {"n": 1}, "result": b"", "output_bytes": 1, "output_check": 1, "output_digest": b"a"}
     told.finish(running(told)[0], **same)
@@ -88,7 +88,7 @@ def test_on_one_host_another_worker_checks(told):
     assert committed(told)
 
 
-def test_a_job_says_that_nobody_can_check_its_results(told):
+def test_a_job_reports_that_no_worker_can_check_its_results(told):
     begin(told, "a")
     answer(told, b"x")
     told.wait(5)
@@ -125,7 +125,7 @@ def test_a_checker_that_is_lost_is_replaced(told):
     assert committed(told)
 
 
-def test_the_one_that_differs_is_evicted_for_all_jobs_and_the_evidence_has_both_answers(told):
+def test_a_dissenting_worker_is_evicted_for_all_jobs_with_both_answers_as_evidence(told):
     begin(told)
     liar = answer(told, b"lie")
     second = answer(told, b"x")
@@ -142,7 +142,7 @@ def test_the_one_that_differs_is_evicted_for_all_jobs_and_the_evidence_has_both_
     assert liar not in {start.worker for start in told.running.values()}
 
 
-def test_a_function_that_gives_another_result_each_time_fails_its_job_and_nobody_is_blamed(told):
+def test_a_nondeterministic_function_fails_its_job_and_no_worker_is_blamed(told):
     begin(told, "abcd", 2, slots=2)
     first = answer(told, b"1", 0)
     answer(told, b"2", 0)

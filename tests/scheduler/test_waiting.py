@@ -38,7 +38,7 @@ def test_the_nearest_miss_is_named(told, workers, why):
     assert told.scheduler.why_waiting("j") == why
 
 
-def test_a_job_that_waits_for_a_slot_only_has_to_be_patient(told):
+def test_a_job_that_only_waits_for_a_slot_has_no_waiting_reason(told):
     told.worker("w")
     told.submit(StageSpec(2))
     assert told.scheduler.why_waiting("j") == told.scheduler.why_waiting("unknown") == ""

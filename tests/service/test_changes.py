@@ -3,7 +3,7 @@
 from mrcore.service.changes import KEPT_MAX, Changes
 
 
-def test_it_gets_only_the_newest_state_of_each_job():
+def test_a_listener_gets_only_the_newest_state_of_each_job():
     changes = Changes()
     for number in range(10_000):
         changes.tell("ab"[number % 2], "job", number)
@@ -11,7 +11,7 @@ def test_it_gets_only_the_newest_state_of_each_job():
     assert changes.since(0, ["a"]).count(b"data") == 1 and changes.since(changes.number, ()) == b""
 
 
-def test_it_is_told_to_begin_anew_when_changes_were_forgotten():
+def test_a_listener_must_start_over_when_changes_were_discarded():
     changes = Changes()
     for number in range(KEPT_MAX + 1):
         changes.tell(str(number), "job", number)

@@ -42,7 +42,7 @@ def watchers(service):
     ]
 
 
-def test_without_a_coordinator_it_is_this_machine(start):
+def test_without_a_coordinator_the_cluster_is_the_local_machine(start):
     service = start("--memory", "1GiB", "--running", "1")
     service.hold("held")
     service.submit()
@@ -94,7 +94,7 @@ def test_jobs_wait_for_a_worker_are_cancelled_and_give_the_same_bytes(cluster, s
 
 
 @pytest.mark.slow
-def test_a_cluster_that_is_away_is_a_problem_and_nobody_asks_while_nobody_looks(cluster, start):
+def test_an_unreachable_cluster_is_an_error_and_is_polled_only_on_demand(cluster, start):
     service = start(*cluster.options, code=f"{QUICK}\ncluster_watch.IDLE_S = cluster_watch.PATIENCE_S = 1")
     assert not watchers(service)
     cluster.server.close()
@@ -125,6 +125,6 @@ def test_real_coordinators_run_a_job_and_show_who_leads(start, tmp_path, kind, t
         assert len(found["coordinators"]) == len(group.addresses) and found["log"][counts] is not None
 
 
-def test_a_seat_owns_the_keys_up_to_its_place():
+def test_a_ring_seat_owns_the_keys_up_to_its_position():
     seats = [RingSeat(place.ljust(16, "0"), "host", "", []) for place in ("2", "6")]
     assert [one.share for one in _with_shares(Ring(2, 2, seats)).seats] == [0.75, 0.25]

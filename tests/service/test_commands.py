@@ -5,7 +5,7 @@ import asyncio
 from mrcore.service import commands
 
 
-def test_only_so_many_wait_for_their_turn(monkeypatch):
+def test_the_number_of_waiting_commands_is_limited(monkeypatch):
     async def run(*given):
         await asyncio.sleep(0)
         return 0

@@ -20,11 +20,11 @@ def test_tokens_take_turns_whatever_their_priorities_and_numbers():
     assert order_of(many + few) == ["a0", "b0", "a1", "b1", "a2", "a3"]
 
 
-def test_who_runs_fewer_jobs_comes_first():
+def test_the_token_with_fewer_running_jobs_comes_first():
     assert order_of([Ticket("1", "ann", 9, 0), Ticket("2", "bob", 0, 0)], [Ticket("0", "ann", 0, 0)]) == ["2", "1"]
 
 
-def test_of_one_token_the_highest_priority_comes_first_and_then_the_oldest():
+def test_jobs_of_one_token_are_ordered_by_priority_and_then_by_age():
     priorities = {"1": 0, "2": 5, "3": -1, "4": 5}
     assert order_of([Ticket(name, "ann", priority, 0) for name, priority in priorities.items()]) == [*"2413"]
 

@@ -36,7 +36,7 @@ def test_a_record_of_version_2_is_read(tmp_path):
 
 
 @pytest.mark.parametrize("wrong", [None, -1, 1 << 90, 1e308, "", [], [[1]], {"a": [-5, 0]}, True])
-def test_whatever_stands_in_a_field_the_answer_has_its_form(tmp_path, wrong):
+def test_a_response_keeps_its_schema_for_any_value_in_a_record_field(tmp_path, wrong):
     for name, content in VERSION_2.items():
         for field in (*content, "served", "plan", "counters", "phase"):
             job = detail_of(record_of(tmp_path, VERSION_2 | {name: content | {field: wrong}}))

@@ -187,7 +187,7 @@ def test_resume_runs_only_what_is_missing(service, state):
     assert (service.data / f"{state}.out" / "part-00000").read_bytes() == b"a\t1\nhold\t1\n"
 
 
-def test_a_key_gives_one_job_however_often_and_at_once_it_is_sent(service):
+def test_repeated_and_concurrent_submissions_with_one_key_give_one_job(service):
     job = {"verb": "wordcount", "inputs": ["text"], "output": "once"}
     answers = []
 
@@ -229,18 +229,18 @@ def test_a_wrong_submission_is_refused_in_one_line(service, job, said):
     assert service.ask("POST", "jobs", {"verb": "wordcount", "inputs": ["text"]} | job).is_problem(400, "usage", said)
 
 
-def test_an_output_that_is_there_is_refused_at_once(service):
+def test_an_existing_output_is_refused_at_once(service):
     job = {"verb": "wordcount", "inputs": ["text"], "output": "text"}
     assert service.ask("POST", "jobs", job).is_problem(409, "output_exists", "overwrite")
 
 
 @pytest.mark.parametrize("path", ["", "/tasks", "/logs", "/output", "/trace", "/events"])
-def test_a_job_that_is_not_there(service, path):
+def test_an_unknown_job_gives_404(service, path):
     for identity in ("20200101-000000-000000", "..", "last", "%00"):
         assert service.ask("GET", f"jobs/{identity}{path}").is_problem(404, "no_job")
 
 
-def test_a_listener_hears_a_job_end_and_go(service):
+def test_a_listener_is_notified_when_a_job_ends_and_is_deleted(service):
     identity = service.hold("heard")
     with service.listen(f"jobs={identity}") as events:
         assert [next(events)[1], next(events)[2]["id"]] == ["reset", identity]

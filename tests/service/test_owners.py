@@ -68,7 +68,7 @@ def made(path):
     return bytes(path)
 
 
-def test_of_two_that_race_the_first_claim_wins(tmp_path):
+def test_the_first_of_two_racing_claims_wins(tmp_path):
     owners = Owners(str(tmp_path))
     outer = bytes(tmp_path / "out")
     inner = bytes(tmp_path / "out/in")

@@ -37,7 +37,7 @@ def test_jobs_wait_their_turn_and_one_that_is_cancelled_meanwhile_never_runs(sta
 
 
 @pytest.mark.slow
-def test_a_job_waits_for_memory_and_none_passes_it(start):
+def test_a_job_waiting_for_memory_is_not_overtaken(start):
     service = start("--running", "3", "--memory", "3GiB")
     service.hold("first")
     large = service.submit(resources={"memory": "3GiB"})
@@ -131,7 +131,7 @@ def test_a_second_service_on_the_state_names_the_first(start):
     assert second.returncode == 2 and service.url.encode() in second.stderr and service.get("me")
 
 
-def test_sigterm_ends_it_though_somebody_listens(start):
+def test_sigterm_ends_the_service_despite_a_connected_listener(start):
     service = start()
     with service.listen() as events:
         next(events)

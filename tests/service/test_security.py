@@ -36,7 +36,7 @@ def path_of(operation):
     return re.sub(r"\{.*?\}", "x", operation.path)
 
 
-def test_without_a_token_there_is_only_health_and_the_form(service):
+def test_only_health_endpoints_and_the_login_form_need_no_token(service):
     found = {one.path for one in OPERATIONS if service.ask(one.method, path_of(one), token=None).status != 401}
     assert found == {"/healthz", "/readyz"}
     for method, path in (("GET", "/nowhere"), ("PUT", "jobs"), ("OPTIONS", "jobs")):
@@ -117,7 +117,7 @@ def test_no_secret_is_in_a_log_a_record_or_the_database(service):
     assert {stat.S_IMODE(one.stat().st_mode) & 0o77 for one in (service.state, *service.state.glob("[st]*"))} == {0}
 
 
-def test_another_name_or_another_page_is_refused_even_with_a_token(service):
+def test_a_foreign_host_or_origin_is_refused_even_with_a_token(service):
     assert service.ask("GET", "me", headers={"Host": f"evil.example:{service.port}"}).is_problem(403, "wrong_host")
     assert service.get("me", headers={"Host": "localhost:9"})  # the near end of a tunnel
     session = session_of(service, service.token)
@@ -129,7 +129,7 @@ def test_another_name_or_another_page_is_refused_even_with_a_token(service):
     assert service.ask("POST", "jobs", json.dumps(JOB), headers={"Content-Type": "text/plain"}).status == 415
 
 
-def test_a_path_outside_the_roots_is_refused_after_its_links(service):
+def test_a_path_that_resolves_outside_the_roots_is_refused(service):
     (service.folder / "secret").write_text("secret\n")
     (service.data / "link").symlink_to(service.folder)
     for wrong in (
@@ -263,7 +263,7 @@ def raw(service, data, *, ends=False):
 
 
 @pytest.mark.slow
-def test_requests_that_are_too_large_slow_or_cut_end(start):
+def test_oversized_slow_and_truncated_requests_are_ended(start):
     service = start(code="import mrcore.service.connections as c; c.REQUEST_S = 2.0")
     head = f"POST /api/v1/blobs HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {service.token}\r\n".encode()
     assert service.ask("POST", "jobs", JOB | {"name": "x" * (1 << 20)}).is_problem(413, "too_large")
@@ -282,7 +282,7 @@ def test_requests_that_are_too_large_slow_or_cut_end(start):
 
 
 @pytest.mark.slow
-def test_connections_end_that_are_idle_too_many_or_ahead_of_their_answers(start):
+def test_idle_excess_and_pipelining_connections_are_closed(start):
     service = start(code="import mrcore.service.connections as c; c.REQUEST_S, c.CONNECTIONS_MAX = 1e6, 4")
     assert raw(service, b"GET /healthz HTTP/1.1\r\n\r\n" * 100).count(b"HTTP/1.1 200") == 1
     with contextlib.ExitStack() as stack:
@@ -295,7 +295,7 @@ def test_connections_end_that_are_idle_too_many_or_ahead_of_their_answers(start)
         assert service.get("me")
 
 
-def test_rates_have_limits_and_wrong_tokens_lock_nobody_out(start):
+def test_rates_are_limited_and_wrong_tokens_lock_no_client_out(start):
     service = start("--rate", "0.001", code="import mrcore.service.gate as g; g.WRONG_RATE = 0.001")
     first, second = [service.ask("POST", "codes") for _ in range(2)]
     assert first.status == 201 and second.is_problem(429, "rate") and int(second.headers["Retry-After"]) > 1
@@ -305,7 +305,7 @@ def test_rates_have_limits_and_wrong_tokens_lock_nobody_out(start):
     assert service.get("me")["name"] == "owner"
 
 
-def test_it_leaves_loopback_only_with_tls_or_a_proxy(shell, start, tmp_path):
+def test_the_service_listens_beyond_loopback_only_with_tls_or_a_proxy(shell, start, tmp_path):
     assert shell.run("serve", "--listen", "0.0.0.0:0", "--state", "state").failed(2, "in the clear", "--tls-cert")
     service = start("--behind-proxy", "jobs.example.org")
     assert service.link.startswith("https://jobs.example.org/login?code=")
@@ -315,7 +315,7 @@ def test_it_leaves_loopback_only_with_tls_or_a_proxy(shell, start, tmp_path):
     assert service.ask("GET", "me", headers=proxied | {"Origin": "http://jobs.example.org"}).status == 403
 
 
-def test_with_a_certificate_it_speaks_https_and_a_client_checks_it(start, tmp_path):
+def test_the_service_serves_https_with_a_certificate_that_a_client_verifies(start, tmp_path):
     own_certificate(os.fsencode(tmp_path))
     service = start("--tls-cert", tmp_path / "tls.pem", "--tls-key", tmp_path / "tls.pem")
     service.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
@@ -327,7 +327,7 @@ def test_with_a_certificate_it_speaks_https_and_a_client_checks_it(start, tmp_pa
 
 
 @pytest.mark.slow
-def test_a_listener_that_does_not_read_is_cut_off_and_holds_nobody_up(start):
+def test_a_listener_that_does_not_read_is_dropped_and_blocks_no_others(start):
     service = start("--running", "1", code="import mrcore.service.server as s; s.UNREAD_MS = 2000")
     service.hold("first")
     with socket.socket() as line:

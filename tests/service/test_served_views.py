@@ -24,7 +24,7 @@ def keys_of(answer):
     return [row["key"] for row in answer["rows"]]
 
 
-def test_keys_prefixes_tops_and_pages(served):
+def test_a_served_view_answers_key_prefix_top_and_page_queries(served):
     as_of = {"version": 1, "cut": None, "epoch": None, "watermark": None}
     rows = [{"key": "the", "value": 2}]
     assert served.get("views/words?key=the") == {"name": "words", "as_of": as_of, "rows": rows, "next": None}
@@ -55,7 +55,7 @@ def test_an_answer_says_the_cut_and_the_watermark_and_comes_also_without_the_str
     assert served.ask("GET", "views/by/shop?key=noon").is_problem(400, "usage", "invalid timestamp: noon")
 
 
-def test_views_that_are_switched_damaged_doubled_and_removed(served):
+def test_the_service_handles_switched_damaged_duplicate_and_removed_views(served):
     counts = words(served.folder / "text")
     many = served.folder / "many"
     for version in (1, 2):
@@ -81,10 +81,10 @@ def test_views_that_are_switched_damaged_doubled_and_removed(served):
         ("views/words?top=1&by=n", 400, "usage", "top by 'n'"),
     ],
 )
-def test_a_question_that_has_no_answer(served, path, status, code, said):
+def test_an_invalid_view_query_gets_an_error_response(served, path, status, code, said):
     assert served.ask("GET", path).is_problem(status, code, said)
 
 
-def test_a_viewer_may_ask_and_a_stranger_may_not(served):
+def test_a_viewer_may_query_views_and_an_unauthenticated_client_may_not(served):
     assert keys_of(served.get("views/words?key=cat", token=served.new_token("ann", "viewer"))) == ["cat"]
     assert served.ask("GET", "views/words?key=cat", token=None).is_problem(401, "no_token")

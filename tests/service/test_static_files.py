@@ -21,7 +21,7 @@ def test_vendored_files_are_those_that_were_taken_and_have_a_licence(folder):
     assert any(name.endswith(".LICENSE") for name in found)
 
 
-def test_each_file_that_is_named_is_there_and_each_script_is_named():
+def test_each_referenced_file_exists_and_each_script_is_referenced():
     named = set()
     for path, text in OURS.items():
         named |= {(path.parent / name).resolve() for name in re.findall(r'from "([^"]+)";', text)}
@@ -40,5 +40,5 @@ def test_each_file_that_is_named_is_there_and_each_script_is_named():
     ],
     ids=["sets HTML", "a style in a text", "an absolute link", "another host"],
 )
-def test_no_file_has(forbidden):
+def test_no_static_file_has_a_forbidden_pattern(forbidden):
     assert [path.name for path, text in OURS.items() if re.search(forbidden, text)] == []

@@ -93,7 +93,7 @@ def test_the_next_service_restarts_what_was_meant_to_run(start):
     assert "state directory is gone" in seen(service, ids["old"], state="failed")["error"]
 
 
-def test_one_that_waits_for_its_restart_keeps_its_place_until_it_is_stopped(start):
+def test_a_stream_awaiting_its_restart_keeps_its_place_until_it_is_stopped(start):
     service = start("--streams", "1", code=FAST + "\nr.DELAY_S = 300")
     identity = count_words(service, "first")
     end_process(service, identity)

@@ -67,7 +67,7 @@ def test_a_submitter_cannot_call_what_a_file_of_the_service_has_imported(start, 
 
 
 @pytest.mark.slow
-def test_a_stream_outlives_the_service_goes_on_after_a_stop_and_a_kill_and_is_drained(start, monkeypatch):
+def test_a_stream_outlives_the_service_resumes_after_a_stop_and_a_kill_and_drains(start, monkeypatch):
     service = start("--streams", "1")
     monkeypatch.setenv("XDG_STATE_HOME", service.env["XDG_STATE_HOME"])
     new = clicks(service, "in", options={"snapshot": "10ms"})
@@ -129,13 +129,13 @@ def test_bad_rows_go_to_a_dead_letter_file_under_an_allowed_root(service):
     assert (service.data / "bad.jsonl").read_text().count('"text":"junk"') == 1
 
 
-def test_one_that_cannot_begin_says_why(service):
+def test_a_stream_that_cannot_start_reports_why(service):
     identity = post(service, "streams", clicks(service, "wrong", file="job.py:wrong"))["id"]
     stream = seen(service, identity, state="failed", can_start=True)
     assert "no good" in stream["error"] and "raise ValueError" in stream["traceback"]
 
 
-def test_only_its_owner_ends_one_also_while_it_starts_and_a_key_starts_it_once(service):
+def test_only_the_owner_ends_a_stream_even_at_startup_and_a_key_starts_it_once(service):
     ann = service.new_token("ann", "submitter")
     bob = service.new_token("bob", "submitter")
     new = clicks(service, "gate", arguments=["never"])
@@ -150,7 +150,7 @@ def test_only_its_owner_ends_one_also_while_it_starts_and_a_key_starts_it_once(s
 
 
 @pytest.mark.slow
-def test_a_link_that_comes_later_does_not_lead_out(service):
+def test_a_link_created_later_does_not_escape_the_roots(service):
     (service.data / "words").mkdir()
     (service.data / "words/own").symlink_to(service.data / "text")
     new = {"verb": "wordcount", "inputs": ["words"], "output": "words.out", "state": "words.state"}
@@ -161,7 +161,7 @@ def test_a_link_that_comes_later_does_not_lead_out(service):
     assert not any(service.token.encode() in path.read_bytes() for path in service.data.glob("words.out/*/*"))
 
 
-def test_one_that_was_started_by_hand_is_listed_and_only_an_admin_ends_it(service):
+def test_a_manually_started_stream_is_listed_and_only_an_admin_ends_it(service):
     (service.data / "job.py").write_bytes(CLICKS)
     clicks(service, "hand")
     done = service.command("stream", "run", "job.py:clicks", "hand", "-o", "by.out", "--state", "by", "--drain", "-j2")
@@ -175,7 +175,7 @@ def test_one_that_was_started_by_hand_is_listed_and_only_an_admin_ends_it(servic
 
 
 @pytest.mark.slow
-def test_a_run_by_hand_on_the_state_of_a_submitter_is_not_hers_to_end(service):
+def test_a_submitter_cannot_end_a_manual_run_on_the_state_of_their_stream(service):
     ida = service.new_token("ida", "submitter")
     identity = post(service, "streams", clicks(service, "ida", file="job.py:wrong"), token=ida)["id"]
     seen(service, identity, state="failed")
@@ -189,7 +189,7 @@ def test_a_run_by_hand_on_the_state_of_a_submitter_is_not_hers_to_end(service):
     wait_for(lambda: service.get(f"streams/{identity}")["owner"] == "ida")
 
 
-def test_what_is_wrong_is_refused_before_a_process_starts(service):
+def test_an_invalid_stream_is_refused_before_a_process_starts(service):
     new = {"verb": "wordcount", "inputs": ["text"], "output": "o", "state": "s"}
     for change, status, code in [
         ({"state": "/tmp"}, 403, "not_allowed"),

@@ -51,7 +51,7 @@ def words_of(root, verb, *, settings=(), **fields):
     return lines.of(Submission(verb, **given), Submitter("ann", False))[0]
 
 
-def test_no_option_leads_outside(root):
+def test_no_option_reaches_a_path_outside_the_roots(root):
     assert {name for _, name in PATH_OPTIONS} >= {"against", "report", "model", "tokens", "file", "files", "domains"}
     for verb, name in PATH_OPTIONS:
         with pytest.raises(Refusal, match="not allowed"):
@@ -86,7 +86,7 @@ def test_no_option_leads_outside(root):
         ("rewrite", {"settings": {"takes_bundles": False, "jobs_dir": "/"}, "file": "m.py"}, "submitted code"),
     ],
 )
-def test_what_is_refused(root, verb, fields, said):
+def test_invalid_fields_of_a_verb_are_refused(root, verb, fields, said):
     if "inputs" in fields:
         fields = fields | {"inputs": [path.format(outside=root.parent / "outside") for path in fields["inputs"]]}
     with pytest.raises(Refusal, match=said):
@@ -120,7 +120,7 @@ def test_a_job_follows_no_link_outside(root, monkeypatch, line):
         check_inputs(parse(line.split()), [str(root)])
 
 
-def test_grep_stays_here_on_a_service_with_a_cluster(root):
+def test_grep_runs_locally_on_a_service_with_a_cluster(root):
     settings = {"cluster": ("--coordinator=head",)}
     assert "--executor=cluster" in words_of(root, "sort", settings=settings)
     assert "--executor=cluster" not in words_of(root, "grep", settings=settings)
@@ -156,7 +156,7 @@ def test_the_job_gets_the_options_that_were_typed(root, line):
     assert vars(served) == vars(typed)
 
 
-def test_key_is_that_of_the_submission():
+def test_the_long_key_option_sets_the_submission_key_and_not_the_sort_key():
     for line in ("submit --key K sort -k2 a", "submit sort -k2 --key K a"):
         arguments = parse(line.split())
         assert (arguments.submission_key, _options_of(arguments, is_local=True)) == ("K", {"key": ["2"]})

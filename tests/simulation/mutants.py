@@ -85,7 +85,7 @@ def hunt(mutant: Mutant, seeds: range = range(SEEDS), play: Callable[[int], obje
 
 def main() -> int:
     """Hunts those that are named, or all; 1 if one lives or is found by another law."""
-    sys.path.append(str(Path(__file__).parents[1] / "sharing"))  # as pytest does
+    sys.path.append(str(Path(__file__).parents[1] / "support"))  # as pytest does
     import checked_world
     import epoch_world
 

@@ -11,7 +11,7 @@ SEEDS = 300
 
 
 @pytest.mark.slow
-def test_no_story_with_liars_breaks_a_law():
+def test_no_simulation_with_lying_workers_breaks_an_invariant():
     happened = Counter()
     for seed in range(SEEDS):
         happened.update(try_seed(seed).happened)

@@ -19,13 +19,13 @@ def test_a_mutant_is_found(mutant):
 
 
 @pytest.mark.parametrize("listing", [of.TEXT, of.CHECKED, of.STREAMS], ids=["scheduler", "checked", "streams"])
-def test_each_mutant_quotes_the_code_of_today(listing):
+def test_each_mutant_matches_the_current_code(listing):
     """So a change of a quoted line is noticed at once, and not only when the slow tests run."""
     mutants = of.mutants(listing)
     assert [mutant.name for mutant in mutants if (PACKAGE / mutant.file).read_text().count(mutant.old) != 1] == []
 
 
-def test_there_are_enough_of_them():
+def test_there_are_enough_mutants():
     """Some for every promise, and none twice."""
     mutants = of.mutants()
     assert len({mutant.name for mutant in mutants}) == len(mutants) >= 80
@@ -55,12 +55,12 @@ def test_all_mutants_are_found_from_the_first_seed_on(record_property):
     ],
     ids=["nowhere", "twice", "in no function"],
 )
-def test_what_cannot_be_planted_is_told(old, new, why):
+def test_a_mutant_that_cannot_be_applied_is_reported(old, new, why):
     with pytest.raises(ValueError, match=why), planted("scheduler/leases.py", old, new):
         pass
 
 
-def test_what_was_planted_is_gone_afterwards():
+def test_an_applied_mutant_is_reverted_afterwards():
     from mrcore.scheduler import leases
 
     before = leases.await_holder.__code__

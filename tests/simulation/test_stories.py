@@ -16,7 +16,7 @@ ONCE_BROKEN = [int(line.split()[0]) for line in Path(__file__).with_name("seeds.
 
 @pytest.mark.slow
 @pytest.mark.parametrize("first", some(range(0, SEEDS, STEP), 0))
-def test_no_story_breaks_a_law(first):
+def test_no_simulation_breaks_an_invariant(first):
     coverage = Coverage()
     for seed in range(first, first + STEP):
         coverage.merge(try_seed(seed).coverage)
@@ -26,14 +26,14 @@ def test_no_story_breaks_a_law(first):
     assert len(never) < len(names) / 10, f"what is rare is the theme of too few stories: {sorted(never)}"
 
 
-def test_stories_that_once_broke_a_law():
+def test_simulations_that_once_broke_an_invariant_pass():
     for seed in ONCE_BROKEN:
         try_seed(seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
-def test_no_story_of_many_breaks_a_law(record_property):
+def test_invariants_hold_in_many_simulations(record_property):
     """And everything that is declared happens in some of them."""
     coverage = declared()
     for seed in range(SEEDS, SOAK_SEEDS):

@@ -168,7 +168,7 @@ def test_requests_are_those_of_botocore(offline, monkeypatch, seed):
     "setting", ["", "use_fips_endpoint=true", "s3=\n addressing_style=path", "s3=\n use_accelerate_endpoint=true"]
 )
 @pytest.mark.parametrize("bucket", ["shop", "a.us-east-1.b"])
-def test_the_address_in_the_region_that_the_server_names(offline, setting, bucket):
+def test_an_address_moved_to_a_region_equals_one_resolved_for_that_region(offline, setting, bucket):
     Path("~/.aws/config").expanduser().write_text(f"[default]\n{setting}\n")
     bucket = "shop" if "accelerate" in setting else bucket
     first, second = [
@@ -199,7 +199,7 @@ def test_ignored_settings_are_named_once(offline, capsys):
         ("https://reports.storage.googleapis.com", None),
     ],
 )
-def test_virtual_hosts_at_an_endpoint(offline, endpoint, url):
+def test_virtual_host_addressing_at_an_endpoint_reaches_only_the_named_bucket(offline, endpoint, url):
     settings = mr.StoreSettings(endpoint, options={VIRTUAL: True})
     if url:
         assert request_of(open_bucket("s3://shop", settings).head, "a")[0] == url

@@ -33,7 +33,7 @@ def restrict(shell, proxy, bucket, actions):
     )
 
 
-def test_object_lock(bucket, proxy, shell):
+def test_a_bucket_with_object_lock_can_be_written(bucket, proxy, shell):
     name = f"locked-{uuid.uuid4().hex[:8]}"
     bucket.client.create_bucket(Bucket=name, ObjectLockEnabledForBucket=True)
     lock = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "GOVERNANCE", "Days": 1}}}
@@ -96,7 +96,7 @@ def test_a_single_file_needs_no_listing_and_replaces_nothing(bucket, proxy, shel
 
 
 @SIZES
-def test_a_lost_answer_to_a_conditional_write(bucket, proxy, shell, text):
+def test_a_conditional_write_survives_a_lost_response(bucket, proxy, shell, text):
     restrict(shell, proxy, bucket, SINGLE_FILE_RIGHTS)
     shell.write("in.csv", text)
     rule = proxy.lose_answer(when=lambda request: request.if_none_match)

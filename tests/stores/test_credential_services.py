@@ -122,7 +122,7 @@ sys.stdin.read()
 """
 
 
-def test_a_value_lives_as_long_as_any_of_its_workers(tmp_path):
+def test_a_shared_value_lives_as_long_as_any_of_its_workers(tmp_path):
     with contextlib.ExitStack() as stack:
 
         def start(topic=tmp_path):

@@ -111,7 +111,7 @@ def python(shell, script):
         (KEYS, ",anonymous", None),
     ],
 )
-def test_settings_beat_the_environment_and_that_a_profile(shell, mock, variables, store, signer):
+def test_settings_override_the_environment_which_overrides_a_profile(shell, mock, variables, store, signer):
     aws_file(shell, "config", "[default]\nregion=region-0\n[profile p]\nregion=region-1\n")
     keys = f"aws_secret_access_key={SECRET}\naws_access_key_id"
     aws_file(shell, "credentials", f"[default]\n{keys}=default\n[p]\n{keys}=profile\n")
@@ -121,7 +121,7 @@ def test_settings_beat_the_environment_and_that_a_profile(shell, mock, variables
 
 
 @pytest.mark.parametrize("config", ["endpoint_url={}", "services=s\n[services s]\ns3=\n  endpoint_url={}"])
-def test_the_endpoint_of_a_profile(shell, mock, config):
+def test_the_endpoint_of_a_profile_is_used(shell, mock, config):
     aws_file(shell, "config", f"[profile p]\n{config.format(shell.env.pop('AWS_ENDPOINT_URL'))}\n")
     assert count(shell, "--store", "s3://,profile=q").failed(2, "(q)", "choose one of p")
     shell.env |= KEYS | {"AWS_PROFILE": "p"}
@@ -249,7 +249,7 @@ def test_a_refusal_names_the_url_as_it_was_given_and_the_command_that_explains_i
     assert done.failed(3, "s3://bucket/a b/c: 403", "mrcore doctor 's3://bucket/a b/c'")
 
 
-def test_an_azure_key_that_is_cut_off(shell, mock):
+def test_a_truncated_azure_key_is_reported(shell, mock):
     shell.env |= {"AZURE_STORAGE_ACCOUNT_NAME": "a", "AZURE_STORAGE_ACCOUNT_KEY": "a!"}
     assert count(shell, "--store", f"az://,endpoint={mock.endpoint}", url="az://box/a").failed(3, "not Base64")
 
@@ -283,7 +283,7 @@ def azure(azurite):
     return server
 
 
-def test_azure_by_the_environment(azure, shell):
+def test_azure_is_configured_by_the_environment(azure, shell):
     plain = shell.env
     place = {name: value for name, value in azure.env.items() if "KEY" not in name}
     by_string = {"AZURE_STORAGE_CONNECTION_STRING": connection(azure, f"AccountKey={servers.ACCOUNT_KEY}")}

@@ -49,14 +49,14 @@ def test_a_profile_and_the_prefix_that_applies_are_named(shell, store):
     assert said["ok ranged read"].startswith("not tried")
 
 
-def test_wrong_keys(shell, store):
+def test_the_doctor_reports_wrong_keys_without_showing_them(shell, store):
     shell.env["AWS_SECRET_ACCESS_KEY"] = "mistaken"
     status, said = doctor(shell, store.url)
     assert status == 1 and "credentials are wrong: correct AWS_ACCESS_KEY_ID, AWS_SECRET" in said["FAIL list"]
     assert list(said)[-1] == "FAIL list" and "mistaken" not in str(said)
 
 
-def test_no_credentials(shell, store):
+def test_the_doctor_reports_missing_credentials(shell, store):
     del shell.env["AWS_ACCESS_KEY_ID"], shell.env["AWS_SECRET_ACCESS_KEY"]
     status, said = doctor(shell, store.url)
     assert status == 1 and "no credentials found: set AWS_ACCESS_KEY_ID" in said["FAIL credentials"]
@@ -64,12 +64,12 @@ def test_no_credentials(shell, store):
     assert status == 1 and "remove anonymous" in said["FAIL list"]
 
 
-def test_an_absent_bucket(shell, store):
+def test_the_doctor_reports_a_missing_bucket(shell, store):
     status, said = doctor(shell, "s3://absent/x")
     assert status == 1 and "no such bucket" in said["FAIL list"] and store.endpoint in said["FAIL list"]
 
 
-def test_a_wrong_endpoint_and_its_remedy(shell, store):
+def test_the_doctor_reports_a_wrong_endpoint_with_a_working_remedy(shell, store):
     wrong = f"http://127.0.0.1:{reserved_port()}"
     shell.env["AWS_ENDPOINT_URL"] = wrong
     status, said = doctor(shell, store.url)
@@ -94,7 +94,7 @@ def test_limited_rights_are_no_failure(shell, store, proxy, denied, finding, tex
     assert all(f"{store.url}/{key}" in str(said) for key in store.keys(""))
 
 
-def test_a_store_that_ignores_the_condition_and_its_remedy(shell, rclone_s3):
+def test_the_doctor_warns_of_ignored_conditions_with_a_working_remedy(shell, rclone_s3):
     store = rclone_s3.fresh()
     shell.env |= store.env
     status, said = doctor(shell, f"{store.url}/out")
@@ -103,7 +103,7 @@ def test_a_store_that_ignores_the_condition_and_its_remedy(shell, rclone_s3):
     assert "warn create-only" not in doctor(shell, f"{store.url}/out", "--store", advice)[1]
 
 
-def test_a_signed_url_of_a_web_server(shell, store):
+def test_the_doctor_checks_a_signed_url_and_hides_its_signature(shell, store):
     url = store.client.generate_presigned_url("get_object", {"Bucket": "bucket", "Key": f"{store.prefix}in/a.txt"})
     status, said = doctor(shell, url)
     assert status == 0 and said["ok ranged read"].endswith(f"/{store.prefix}in/a.txt")
@@ -112,6 +112,6 @@ def test_a_signed_url_of_a_web_server(shell, store):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("server", ["azurite"], indirect=True)
-def test_azure(server, shell):
+def test_the_doctor_checks_an_azure_store(server, shell):
     status, said = doctor(shell, server.url)
     assert (status, said["ok credentials"], server.keys()) == (0, "from account_key in the environment", [])

@@ -261,13 +261,17 @@ def survive(kafka, postgres, database, minio, shell, folder, *, kills, seconds, 
     )
 
 
-def test_some_kills_a_delayed_commit_and_a_suspended_holder(kafka, postgres, database, minio, shell, tmp_path):
+def test_exactly_once_holds_through_kills_a_delayed_commit_and_a_suspended_holder(
+    kafka, postgres, database, minio, shell, tmp_path
+):
     survive(kafka, postgres, database, minio, shell, tmp_path, kills=2, seconds=0, restarts=False)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(2400)
-def test_ten_minutes_with_a_hundred_kills(kafka, postgres, database, minio, shell, tmp_path, record_property):
+def test_exactly_once_holds_through_a_hundred_kills_in_ten_minutes(
+    kafka, postgres, database, minio, shell, tmp_path, record_property
+):
     outcome = survive(kafka, postgres, database, minio, shell, tmp_path, kills=100, seconds=600, restarts=True)
     record_property("soak", outcome)
     print(outcome)

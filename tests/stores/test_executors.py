@@ -91,7 +91,7 @@ def files_with(text, *folders):
 
 
 @pytest.mark.parametrize("job", ["words", *[pytest.param(job, marks=pytest.mark.soak) for job in ("join", "sort")]])
-def test_on_this_machine(driver, server, proxy, job):
+def test_a_local_job_on_a_store_survives_killed_workers(driver, server, proxy, job):
     def kill(running):
         children = resources.children(running.pid)
         for pid in [one for child in children for one in resources.children(child)] or children:
@@ -101,7 +101,7 @@ def test_on_this_machine(driver, server, proxy, job):
     assert sum(map(is_upload, proxy.requests)) > 3
 
 
-def test_on_a_cluster(driver, server, proxy, cluster):
+def test_a_cluster_job_on_a_store_survives_a_killed_worker(driver, server, proxy, cluster):
     cluster.add_worker(driver.own_keys)
 
     def kill(running):

@@ -65,7 +65,7 @@ def check_jobs(shell, server, proxy, run):
         assert [name for name in FAULTS if faults[name].hits == hits_before[name]] == []
 
 
-def test_on_a_cluster_of_several_hosts(minio, shell, monkeypatch):
+def test_jobs_survive_store_faults_on_a_cluster_of_several_hosts(minio, shell, monkeypatch):
     monkeypatch.syspath_prepend(Path(__file__).parents[1] / "netlab")
     from lab_cluster import LabCluster
     from lab_room import MRCORE
@@ -92,7 +92,7 @@ def test_on_a_cluster_of_several_hosts(minio, shell, monkeypatch):
 
 
 @pytest.mark.parametrize("name", ENGINES)
-def test_on_another_engine(name, minio, proxy, shell, tmp_path, monkeypatch):
+def test_jobs_survive_store_faults_on_another_engine(name, minio, proxy, shell, tmp_path, monkeypatch):
     server = minio.fresh()
     shell.env |= server.env | {"AWS_ENDPOINT_URL": proxy.endpoint}
     for variable, value in server.env.items():

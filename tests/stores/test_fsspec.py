@@ -64,7 +64,7 @@ def test_only_a_known_host_gets_the_password(shell, server, known_hosts):
 
 
 @on_sftp
-def test_a_wrong_password_and_a_wrong_option(shell, server, known_hosts):
+def test_a_wrong_password_and_an_invalid_option_are_reported(shell, server, known_hosts):
     done = shell.run("wordcount", f"{server.url}/a", "--store", f"{server.endpoint},colour=red")
     assert done.failed(2, "invalid options", "colour")
     shell.env["FSSPEC_SFTP"] = shell.env["FSSPEC_SFTP"].replace("testsecret", "wrongsecret")
@@ -83,7 +83,7 @@ def test_a_lost_connection_is_replaced(server, monkeypatch):
     assert access.read_range(one, 1, 3) == b"bc"
 
 
-def test_an_absent_and_a_silent_server(shell):
+def test_unreachable_and_silent_servers_are_reported(shell):
     assert shell.run("wordcount", f"sftp://127.0.0.1:{reserved_port()}/a").failed(3, "no answer from sftp://127.0.0.1")
     with socket.create_server(("127.0.0.1", 0)) as listener:
         silent = f"sftp://127.0.0.1:{listener.getsockname()[1]}"

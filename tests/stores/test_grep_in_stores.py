@@ -35,7 +35,7 @@ def check_prefix(url, monkeypatch, capfdbinary):
     assert grep("", f"{url}/found.txt") == (0, b"line 777\n", b"")
 
 
-def test_a_store_of_the_user(tmp_path, monkeypatch, capfdbinary):
+def test_grep_searches_a_user_registered_store(tmp_path, monkeypatch, capfdbinary):
     (tmp_path / "bucket/logs/b").mkdir(parents=True)
     for name, content in FILES.items():
         (tmp_path / "bucket/logs" / name).write_bytes(content)
@@ -46,7 +46,7 @@ def test_a_store_of_the_user(tmp_path, monkeypatch, capfdbinary):
     check_prefix("mine://bucket/logs", monkeypatch, capfdbinary)
 
 
-def test_s3(bucket, monkeypatch, capfdbinary):
+def test_grep_searches_an_s3_prefix(bucket, monkeypatch, capfdbinary):
     for name, content in FILES.items():
         bucket.put(name, content)
     check_prefix(bucket.url.rstrip("/"), monkeypatch, capfdbinary)

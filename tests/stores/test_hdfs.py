@@ -53,7 +53,7 @@ def test_a_word_count_is_written_and_replaced(shell, server):
 
 
 @on_hdfs
-def test_a_single_file(shell, server):
+def test_a_single_file_is_written_and_is_replaced_only_with_overwrite(shell, server):
     server.put("a.txt", TEXT)
     arguments = "wordcount", f"{server.url}/*.txt", "-o", f"{server.url}/new/counts.tsv"
     succeed(shell, *arguments)
@@ -138,7 +138,7 @@ def test_the_hidden_file_of_a_rival_for_the_lease_does_not_stop_the_winner(shell
 
 
 @on_hdfs
-def test_name_services_and_the_default_file_system(shell, server):
+def test_name_services_and_the_default_file_system_are_resolved(shell, server):
     server.put("in/a.txt", b"a\n")
     address = server.endpoint.removeprefix("hdfs://")
     path = server.url.removeprefix(server.endpoint)
@@ -184,11 +184,11 @@ except mr.InputError as error:
 
 
 @on_hdfs
-def test_a_file_that_is_open_for_writing(shell, server):
+def test_a_file_that_is_open_for_writing_is_reported(shell, server):
     assert "a.txt: it is open for writing" in python(shell, OPEN_FILE, server.endpoint, f"{server.url}/a.txt")
 
 
-def test_an_absent_and_a_silent_name_node(shell):
+def test_unreachable_and_silent_name_nodes_are_reported(shell):
     closed = f"hdfs://127.0.0.1:{reserved_port()}"
     options = f"hdfs://localhost,dfs.namenode.rpc-address.localhost={closed[7:]}"
     configure(shell, {"dfs.client.failover.sleep.base.millis": 1})
@@ -199,7 +199,7 @@ def test_an_absent_and_a_silent_name_node(shell):
     assert done.failed(3, f"no answer from {silent} for 0.2 s", "read_timeout")
 
 
-def test_bad_settings(shell):
+def test_invalid_settings_are_refused(shell):
     root = f"hdfs://127.0.0.1:{reserved_port()}"
     assert shell.run("wordcount", f"{root}/a", "--store", f"{root},user=me").failed(2, "unknown option", "user")
     assert shell.run("wordcount", f"{root}/a", "--store", f"{root},read_timeout=soon").failed(2, "soon", "30s")

@@ -62,7 +62,7 @@ print(*sorted(name for name in names() if not name.startswith("stopped-")))
 
 
 @pytest.mark.timeout(400)
-def test_writes_go_on_while_a_data_node_lives(shell):
+def test_writes_continue_while_one_data_node_is_alive(shell):
     with servers.hdfs(data_nodes=3) as server:
         shell.env |= server.env
         assert python(shell, PROGRAM, server.endpoint, server.url) == "degraded interrupted lease\n"

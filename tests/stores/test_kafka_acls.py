@@ -52,7 +52,7 @@ def copy_to(kafka, topic, config, folder):
 
 
 @pytest.mark.parametrize("permissions", [[], ["TOPIC DESCRIBE"]])
-def test_without_access_to_the_topic(kafka, topic, allowing, tmp_path, permissions):
+def test_a_reader_without_topic_access_gets_an_error_that_names_the_acl(kafka, topic, allowing, tmp_path, permissions):
     config = allowing(permissions)
     missing = "an ACL is missing: grant this user Read on the topic"
     for schema in (None, "n int"):

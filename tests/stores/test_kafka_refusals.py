@@ -27,7 +27,9 @@ def numbers_in(letters):
         ({"s": "x" * 40_000}, "MSG_SIZE_TOO_LARGE"),
     ],
 )
-def test_a_user_who_may_not_read_the_settings_of_the_topic(kafka, tmp_path, monkeypatch, delivery, fault, reason):
+def test_refused_rows_are_handled_without_access_to_the_topic_settings(
+    kafka, tmp_path, monkeypatch, delivery, fault, reason
+):
     producers = []
     monkeypatch.setattr(TopicWriter, "read_limits", lambda writer: producers.append(1) or TopicLimits())
     hour = {f"message.timestamp.{side}.max.ms": "3600000" for side in ("before", "after")}
@@ -59,7 +61,7 @@ def test_thousands_of_refusals_abort_no_transaction(kafka, tmp_path):
     assert len(kafka.messages(topic, "read_uncommitted")) == 10_000
 
 
-def test_the_limit_of_a_topic_changes_while_the_stream_runs(kafka, tmp_path):
+def test_a_running_stream_follows_a_changed_size_limit_of_its_topic(kafka, tmp_path):
     from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
     admin = kafka.admin()

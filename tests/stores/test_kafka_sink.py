@@ -96,7 +96,7 @@ def test_a_column_is_the_same_text_as_a_key_and_as_a_value(written, column, text
     assert written(read, LINES, format="text", key=column) == (texts, texts)
 
 
-def test_a_key_has_its_type_also_behind_a_function(written):
+def test_a_key_keeps_its_type_after_a_function(written):
     def read(path, follow):
         return typed(path, follow).filter(lambda row: row["i"] is not None)
 
@@ -142,7 +142,7 @@ def test_dicts_of_a_function_have_keys(written):
         written(read, "1\n", key="nme")
 
 
-def test_what_is_no_message_is_refused(written):
+def test_a_value_that_cannot_be_a_message_is_refused(written):
     with pytest.raises(mr.UsageError, match="has returned int: 5"):
         written(typed, LINES, encode=lambda row: 5)
     with pytest.raises(mr.UsageError, match="needs lines, got int: 1"):
@@ -204,7 +204,7 @@ def test_the_messages_and_their_partitions_are_the_same_for_any_number_of_worker
     assert found[0] == found[1] and len(found[0]) == 50
 
 
-def test_beside_other_sinks(numbers, kafka, tmp_path):
+def test_a_stream_writes_to_kafka_beside_other_sinks(numbers, kafka, tmp_path):
     rows = numbers.rows()
     other = kafka.new_topic()
     sinks = [
@@ -241,7 +241,7 @@ def test_counts_of_words_have_their_word_as_key(kafka, tmp_path):
 
 
 @pytest.mark.parametrize("executor", [mr.Local(workers=1), mr.Local(workers=2)])
-def test_a_batch_job_beside_other_sinks(numbers, kafka, tmp_path, executor):
+def test_a_batch_job_writes_to_kafka_beside_other_sinks(numbers, kafka, tmp_path, executor):
     numbers.append(5000)
     rows = mr.read_jsonl(numbers.input)
     sink = rows.write_kafka(kafka.brokers, numbers.topic, key="user", run=False)
@@ -417,7 +417,7 @@ def test_the_settings_of_transactions_cannot_be_changed(numbers):
         ({"keys": "n"}, "keys"),
     ],
 )
-def test_invalid_arguments(options, message):
+def test_invalid_arguments_are_refused(options, message):
     with pytest.raises(mr.UsageError, match=message):
         mr.from_dicts([{"n": 1, "user": "a", 'a"b': 2}]).write_kafka("127.0.0.1:1", "t", run=False, **options)
 

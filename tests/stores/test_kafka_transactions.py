@@ -122,7 +122,7 @@ def test_without_faults_one_producer_serves_all_epochs(numbers, wire):
 
 
 @pytest.mark.parametrize("api_key", IN_A_TRANSACTION)
-def test_a_lost_response(numbers, wire, api_key):
+def test_a_lost_response_neither_loses_nor_repeats_rows(numbers, wire, api_key):
     start(numbers)
     fault = wire.lose_response(api_key)
     numbers.add(50)
@@ -172,7 +172,7 @@ def test_a_replaced_producer_ends_without_a_garbage_collection(numbers, kafka, w
         gc.enable()
 
 
-def test_a_request_that_ignores_its_timeout_is_left_behind(kafka, monkeypatch):
+def test_a_request_that_ignores_its_timeout_is_abandoned(kafka, monkeypatch):
     monkeypatch.setattr(writer, "ANSWER_S", 0.1)
     monkeypatch.setattr(writer, "OVERDUE_S", 0.1)
     is_over = threading.Event()
@@ -229,7 +229,7 @@ def test_an_epoch_may_outlast_the_timeout_of_a_transaction(numbers):
     numbers.assert_exact()
 
 
-def test_a_long_epoch_resumes_behind_its_last_transaction(numbers, kafka, wire, monkeypatch):
+def test_a_long_epoch_resumes_after_its_last_transaction(numbers, kafka, wire, monkeypatch):
     monkeypatch.setattr(sink, "TRANSACTION_ROWS", 500)
     start(numbers, encode=json.dumps, epoch="1s").stop()
     name = group_of(numbers)
@@ -334,7 +334,7 @@ def test_a_deleted_topic_stops_the_stream(numbers, kafka):
         stream.wait(WAIT_S)
 
 
-def test_a_restart_of_the_broker_within_a_transaction(numbers, kafka, wire):
+def test_a_broker_restart_within_a_transaction_neither_loses_nor_repeats_rows(numbers, kafka, wire):
     def restart():
         with kafka.stopped():
             pass
@@ -346,7 +346,7 @@ def test_a_restart_of_the_broker_within_a_transaction(numbers, kafka, wire):
     numbers.assert_exact()
 
 
-def test_an_outage_is_waited_for_without_reading_on(numbers, wire, monkeypatch):
+def test_reading_pauses_during_an_outage(numbers, wire, monkeypatch):
     monkeypatch.setattr(writer, "ANSWER_S", 0.5)
     encoded = set()
 
@@ -412,7 +412,7 @@ rows.write_kafka(brokers, topic, key="user", encode=json.dumps, state=state)
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
-def test_a_kill_at_each_request(numbers, kafka, wire, moment):
+def test_a_kill_at_any_request_neither_loses_nor_repeats_rows(numbers, kafka, wire, moment):
     command = [sys.executable, "-P", "-c", PROGRAM, numbers.input, kafka.proxied_brokers, numbers.topic, numbers.state]
     places = [*itertools.product(IN_A_TRANSACTION, [0, 2]), (INIT_PRODUCER_ID, 0), (OFFSET_FETCH, 0)]
     for api_key, skip in places:

@@ -84,7 +84,7 @@ def test_without_range_copies_parts_pass_the_driver_with_a_note(bucket, proxy, s
     assert b"UploadPartCopy" in succeed(shell, "doctor", f"{bucket.url}/out/").out
 
 
-def test_a_server_that_takes_a_range_copy_for_an_upload(rclone_s3, shell, limited):
+def test_parts_are_intact_on_a_server_that_treats_a_range_copy_as_an_upload(rclone_s3, shell, limited):
     server = rclone_s3.fresh()
     shell.env |= server.env
     succeed(shell, *limited, f"{server.url}/out/", "--store", f"{server.url},only_writer")

@@ -139,7 +139,7 @@ def test_a_folder_is_whole_although_a_subfolder_was_listed_before(memory):
     assert found("mem://b", ["a/b/**/*.csv", "a/"]) == ["a/b/x.csv", "a/b/y.txt"]
 
 
-def test_an_empty_object_with_the_name_of_a_folder_stands_for_that(memory):
+def test_an_empty_object_named_like_a_folder_is_treated_as_the_folder(memory):
     memory |= {"t/d": b"", "t/d/x": b"x\n", "t/v1.0/": b"", "t/empty": b"", "t/f": b"f\n", "t/f/": b""}
     assert found("mem://b", ["t/d"]) == ["t/d/x"]
     assert found("mem://b", ["t/empty"]) == found("mem://b", ["t/e*"]) == ["t/empty"]
@@ -269,7 +269,7 @@ def test_a_key_with_two_slashes_gives_one_line(azurite, shell):
 
 @pytest.mark.soak
 @BOTH
-def test_more_than_a_page_of_keys(server, shell):
+def test_a_listing_of_several_pages_is_complete(server, shell):
     count = 5010 if server.url.startswith("az") else 1010
     server.put("a-first", b"first\n")
     put_all(server, {f"k{number:04}": b"" for number in range(count)})

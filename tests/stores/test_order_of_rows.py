@@ -64,7 +64,7 @@ def test_any_number_of_workers_gives_the_same_messages_and_tables(kafka, databas
 
 @pytest.mark.soak
 @pytest.mark.timeout(3600)
-def test_so_do_kills_with_other_workers_at_each_start(kafka, database, tmp_path):
+def test_kills_with_changing_worker_counts_give_the_same_messages_and_tables(kafka, database, tmp_path):
     draw = random.Random(0)
     topics = [kafka.new_topic(2) for _ in FINAL]
     rows = events(KILLS * ROWS_A_START)

@@ -74,7 +74,7 @@ def test_only_the_page_of_a_listing_is_repeated(bucket, proxy):
     assert ["continuation-token" in request.query for request in proxy.requests] == [False, True, True]
 
 
-def test_a_read_goes_on_where_it_was_cut(bucket, proxy):
+def test_an_interrupted_read_resumes_at_its_offset(bucket, proxy):
     bucket.put("a", LARGE[:10_000])
     one = access.head(f"{bucket.url}/a")
     proxy.cut(3000, times=None)

@@ -33,7 +33,7 @@ def test_a_key_that_groups_share_gets_a_note(logs, database, capfd):
     assert "key= lacks 'id' of group_by()" in capfd.readouterr().err
 
 
-def test_a_drained_stream_is_refused_and_a_new_state_is_told_of_the_old_rows(logs, database, tmp_path, capfd):
+def test_a_drained_stream_is_refused_and_a_new_state_gets_a_note_about_old_rows(logs, database, tmp_path, capfd):
     rows = mr.read_source(logs, schema="id int", follow=True)
     drain(rows, database, tmp_path / "state")
     assert not capfd.readouterr().err

@@ -111,12 +111,12 @@ def test_requests_pass_unchanged_on_one_connection_and_are_recorded(mock, front,
 
 
 @pytest.mark.parametrize("path", ["/chunked", "/unframed"])
-def test_answers_without_a_length(front, client, path):
+def test_responses_without_a_length_are_forwarded(front, client, path):
     assert [ask(client, "GET", path) for _ in range(2)] == [(200, BODY)] * 2
     assert front.requests[1].bytes_down == len(BODY)
 
 
-def test_a_chunked_upload(mock, front, client):
+def test_a_chunked_upload_is_forwarded(mock, front, client):
     assert ask(client, "PUT", "/a", iter([b"abc", BODY])) == (204, b"")
     assert mock.stored == {"/a": b"abc" + BODY} and front.requests[0].bytes_up == 3 + len(BODY)
 
@@ -151,7 +151,7 @@ def test_a_released_rule_applies_no_more(front, client):
 
 
 @pytest.mark.parametrize("after", [0, 5, 300_000])
-def test_a_cut_body(front, client, after):
+def test_the_proxy_can_truncate_a_response_body(front, client, after):
     front.cut(after)
     with pytest.raises(http.client.IncompleteRead) as caught:
         ask(client, "GET")
@@ -159,7 +159,7 @@ def test_a_cut_body(front, client, after):
 
 
 @pytest.mark.parametrize(("fault", "stored"), [(Proxy.lose_answer, {"/a": b"abc"}), (Proxy.drop, {})])
-def test_a_lost_answer_and_a_lost_request(mock, front, client, fault, stored):
+def test_the_proxy_can_drop_a_response_or_a_request(mock, front, client, fault, stored):
     fault(front)
     with pytest.raises(ConnectionError):
         ask(client, "PUT", "/a", b"abc")
@@ -216,7 +216,7 @@ def test_callbacks_run_around_the_server_and_their_errors_are_raised(mock, front
         front.close()
 
 
-def test_as_a_process(mock, pytestconfig):
+def test_the_proxy_runs_as_a_separate_process(mock, pytestconfig):
     command = [sys.executable, "-P", pytestconfig.rootpath / "tests/stores/proxy.py", mock.endpoint, "--delay", "0.01"]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as process:
         with connect(process.stdout.readline().strip()) as client:
@@ -234,7 +234,7 @@ def test_signatures_hold_through_the_proxy(minio, proxy):
 
 
 @pytest.mark.parametrize("server", servers.STORES, indirect=True)
-def test_the_helpers_of_a_server(server):
+def test_server_helpers_put_list_get_and_delete_objects(server):
     objects = {"d/e/empty": b"", "d/large": BODY, **{f"odd {sign}": sign.encode() for sign in ("%2F", *"+#?*é")}}
     for key, data in objects.items():
         server.put(key, b"replaced")

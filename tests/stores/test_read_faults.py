@@ -40,7 +40,7 @@ def is_large(request):
 
 
 @pytest.mark.parametrize(("change", "workers"), [("replaced", 2), ("deleted", 0)])
-def test_an_object_changes_in_a_job(shell, bucket, proxy, change, workers):
+def test_an_object_that_changes_during_a_job_is_an_error(shell, bucket, proxy, change, workers):
     act = (lambda _: bucket.delete("t/a")) if change == "deleted" else (lambda _: bucket.put("t/a", DATA.upper()))
     proxy.before(act, when=is_large)
     assert count(shell, bucket, workers=workers).failed(3, f"{bucket.url}/t/a", f"it was {change}", "run the job again")
@@ -99,7 +99,7 @@ def test_ctrl_c_ends_a_stalled_request(shell, bucket, proxy, when, workers):
     assert shell.gone(30)
 
 
-def test_forks(shell, bucket):
+def test_a_store_can_be_read_after_a_fork(shell, bucket):
     script = """import multiprocessing
 def length(line):
     with multiprocessing.get_context("fork").Pool(1) as pool:

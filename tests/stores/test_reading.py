@@ -132,11 +132,11 @@ WAYS = ["-j 0 --split 70K", "-j 2 --split 50K --memory 400M", "-j 2"]
         for place, way in enumerate(WAYS)
     ],
 )
-def test_jobs(filled, shell, command):
+def test_jobs_give_the_same_output_for_objects_and_local_files(filled, shell, command):
     filled.same(shell, command)
 
 
-def test_text_in_several_large_blocks(twins, shell):
+def test_text_in_several_large_blocks_reads_like_a_local_file(twins, shell):
     rng = random.Random(2)
     lines = [b" ".join([b"%x" % rng.getrandbits(9) for _ in range(rng.randrange(30))]) + b"\n" for _ in range(5000)]
     text = b"".join(rng.choices(lines, k=100_000)) + b"long" * 100_000 + b"".join(rng.choices(lines, k=110_000))
@@ -146,7 +146,7 @@ def test_text_in_several_large_blocks(twins, shell):
 
 
 @pytest.mark.parametrize("name", ["a.csv.gz", "a.parquet", *[pytest.param(f"a.{end}", marks=SOAK) for end in ENDS]])
-def test_head_and_schema(filled, shell, name):
+def test_head_and_schema_give_the_same_output_for_objects_and_local_files(filled, shell, name):
     filled.same(shell, f"head @/{name}")
     filled.same(shell, f"schema @/{name}")
 
@@ -173,7 +173,7 @@ assert 300 < some.size(how) == some.size(mr.Inline()) < 500
 
 
 @pytest.mark.parametrize("workers", [pytest.param(0, marks=SOAK), 2])
-def test_python(filled, shell, workers):
+def test_a_python_job_gives_the_same_output_for_objects_and_local_files(filled, shell, workers):
     shell.command = [sys.executable]
     filled.same(shell, f"{shell.write('job.py', SCRIPT.encode())} @ {workers}")
 
@@ -195,14 +195,14 @@ def test_compression_is_found_whatever_the_name(twins, shell):
         assert (stored.status, stored.out) == (0, local.out), stored.err
 
 
-def test_csv_with_other_columns(twins, shell):
+def test_a_csv_object_with_other_columns_is_an_error_with_a_working_remedy(twins, shell):
     twins.put(many(".csv", b"a,b\n1,2\n", b"b,a,c\n4,3,5\n"))
     assert twins.run(shell, "aggregate --agg sum:a -j 0 @/m").failed(3, "@/m/098.csv", "b, a, c", "--schema")
     shell.write("schema", b"a int\nb int\n")
     assert twins.run(shell, "aggregate --agg s=sum:a -j 0 --schema schema @/m").out == b"s\n102\n"
 
 
-def test_a_json_array_among_lines(twins, shell):
+def test_a_json_array_among_json_lines_is_an_error_with_a_working_remedy(twins, shell):
     twins.put(many(".json", b'{"a": 1}\n', b'[{"a": 2}, {"a": 3}]'))
     assert twins.run(shell, "aggregate --agg sum:a -j 0 @/m").failed(3, "@/m/098.json", "as the first input")
     assert twins.run(shell, "aggregate --agg s=sum:a -j 0 @/m/098.json @/m").out == b"s\n104\n"

@@ -148,7 +148,7 @@ def test_a_driver_that_wakes_after_a_takeover_leaves_the_parts_to_its_successor(
 
 
 @pytest.mark.parametrize("is_same_cluster", [True, False])
-def test_on_a_cluster(machines, tmp_path, is_same_cluster):
+def test_a_cluster_job_resumes_from_another_machine(machines, tmp_path, is_same_cluster):
     def start_cluster(name):
         (tmp_path / name).mkdir()
         cluster = Cluster(machines.shell, tmp_path / name, stack)

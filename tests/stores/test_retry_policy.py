@@ -48,7 +48,7 @@ def test_an_outage_of_up_to_a_minute_is_waited_for(outage, seconds):
 
 
 @pytest.mark.parametrize(("options", "seconds"), [({}, 60), ({"retry_timeout": "10m"}, 600), ({"retry_timeout": 0}, 0)])
-def test_a_longer_one_is_given_up_on_time(outage, options, seconds):
+def test_a_longer_outage_fails_at_the_deadline(outage, options, seconds):
     with pytest.raises(OutageError, match="503 SlowDown"):
         outage.run(RetryPolicy(options), BUSY, 1e9)
     assert outage.now_s == pytest.approx(seconds)
@@ -77,7 +77,7 @@ def test_an_address_is_waited_for_once_it_has_answered(outage):
     assert outage.run(policy, refused, outage.now_s + 45) == "answer"
 
 
-def test_nested_loops_do_not_multiply(outage):
+def test_nested_retry_loops_do_not_multiply_the_attempts(outage):
     policy = RetryPolicy({"max_retries": 3})
     with pytest.raises(OutageError):
         policy.run(lambda: outage.run(policy, BUSY, 1e9))
@@ -105,5 +105,5 @@ def test_nested_loops_do_not_multiply(outage):
         (507, "", False),
     ],
 )
-def test_which_answers_are_repeated(status, code, is_repeated):
+def test_only_transient_error_responses_are_retried(status, code, is_repeated):
     assert isinstance(error_for(status, code), TransientError) == is_repeated

@@ -87,7 +87,7 @@ def account_signature():
     ],
     indirect=["server"],
 )
-def test_jobs_that_succeed_and_fail(server, shell, tmp_path, kind):
+def test_successful_and_failed_jobs_leak_no_secrets(server, shell, tmp_path, kind):
     server.put("good", b"a\nb\n")
     server.put("bad", b"fail\n")
     urls = [f"{server.url}/{key}" for key in ("good", "bad", "absent")]
@@ -148,7 +148,7 @@ def test_a_command_with_a_secret_is_refused_without_a_trace_of_it(shell, tmp_pat
 
 @pytest.mark.soak
 @pytest.mark.parametrize("server", ["minio"], indirect=True)
-def test_the_service(server, tmp_path, monkeypatch):
+def test_the_service_leaks_no_secrets(server, tmp_path, monkeypatch):
     server.put("good", b"a\n")
     server.put("bad", b"fail\n")
     signed = server.client.generate_presigned_url("get_object", {"Bucket": BUCKET, "Key": f"{server.prefix}good"})

@@ -160,7 +160,7 @@ def test_a_client_gets_the_url_of_the_output_and_its_settings_stay_with_it(serve
         ],
     ],
 )
-def test_a_submitter_says_nothing_about_how_stores_are_reached(served, more, said):
+def test_a_submitter_cannot_set_store_settings(served, more, said):
     service = served[0]
     job = {"file": "job.py", "bundle": service.ask("POST", "blobs", b"x = 1\n").json["blob"]}
     answer = service.ask("POST", "jobs", job | more)
@@ -194,7 +194,7 @@ def test_an_output_belongs_to_its_submitter_until_it_is_deleted(served):
     assert "belongs to bob" in errors(ann, "ann/out")[0]
 
 
-def test_an_interrupted_job_goes_on_with_its_work_and_has_keys_of_its_own(served):
+def test_an_interrupted_job_resumes_its_work_and_has_its_own_keys(served):
     service, store = served
     job = service.held_job("marks", ("one", "hold"), output=f"{store.url}/held", env={"AWS_SECRET_ACCESS_KEY": SECRET})
     job["options"]["overwrite"] = True

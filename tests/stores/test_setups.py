@@ -229,7 +229,7 @@ def test_an_unsupported_kind_of_credential_is_named(shell, kind):
         "hadoop.security.authentication=kerberos",
     ],
 )
-def test_what_is_no_secret_may_be_an_argument(monkeypatch, option):
+def test_non_secret_settings_may_be_arguments(monkeypatch, option):
     monkeypatch.setenv(STORES_VARIABLE, "")
     configure_from_text(f"s3://b,{option}")
     for secret in ("sse_customer_key_base64=a", "encryption_key=a", "proxy_url=http://u:p@proxy", "sas_key=a"):
@@ -348,7 +348,7 @@ def test_a_filter_fetches_no_other_partition(partitioned, proxy, name):
     assert fetched_partitions(proxy) == needed
 
 
-def test_nor_does_the_command(partitioned, proxy, shell):
+def test_a_filter_of_the_command_fetches_no_other_partition(partitioned, proxy, shell):
     proxy.reset()
     assert (
         succeed(shell, *SUM, partitioned[1], "--where", "n > 120 and y = 1", "--where", "m = 2").out == b"sum_n\n121\n"

@@ -77,7 +77,7 @@ def rows_of(database, table, columns):
     return sorted(database.run(f"select {columns} from {table}")) if exists else []
 
 
-def test_from_kafka_to_a_database(kafka, new_topic, database, minio, reader):
+def test_the_guide_from_kafka_to_a_database_works(kafka, new_topic, database, minio, reader):
     store = minio.fresh()
     reader.env |= store.env
     (reader.here / "shops.csv").write_text("shop,city\n1,Bonn\n2,Bonn\n3,Lyon\n")
@@ -96,7 +96,7 @@ def test_from_kafka_to_a_database(kafka, new_topic, database, minio, reader):
     assert sorted((row["city"], row["n"]) for row in kafka.rows("sales")) == expected
 
 
-def test_the_stream_and_the_commands_of_the_kafka_guide(kafka, new_topic, reader):
+def test_the_stream_and_commands_of_the_kafka_guide_work(kafka, new_topic, reader):
     clicks = [{"ts": f"2026-03-02T10:{time}", "user": "ann"} for time in ("00:01", "00:02", "01:10", "01:11")]
     new_topic("clicks", clicks)
     new_topic("counts")
@@ -109,7 +109,7 @@ def test_the_stream_and_the_commands_of_the_kafka_guide(kafka, new_topic, reader
     assert kafka.rows("copy") == clicks
 
 
-def test_the_recipes_and_the_settings_of_the_kafka_guide(kafka, new_topic, reader):
+def test_the_recipes_and_settings_of_the_kafka_guide_work(kafka, new_topic, reader):
     from confluent_kafka.schema_registry import SchemaRegistryClient
     from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
     from confluent_kafka.serialization import SerializationContext
@@ -137,14 +137,14 @@ def test_the_recipes_and_the_settings_of_the_kafka_guide(kafka, new_topic, reade
         reader.do(prices, How("printed"), reader.python(debezium.text))
 
 
-def test_the_postgres_guide(database, reader):
+def test_the_examples_of_the_postgres_guide_work(database, reader):
     for block in blocks_at("docs/guides/postgres.md", {DATABASE: without_password(database)}):
         reader.do(block, How(block.language), "")
     assert rows_of(database, "totals", "country, total") == [("DE", 60.5), ("FR", 7.25)]
     assert rows_of(database, "sales", "count(*)") == [(4,)]
 
 
-def test_the_same_command_twice_is_failover(kafka, new_topic, database, minio, reader):
+def test_running_one_command_twice_provides_failover(kafka, new_topic, database, minio, reader):
     store = minio.fresh()
     reader.env |= store.env
     new_topic("posts", [{"text": "to be"}])

@@ -81,11 +81,11 @@ def test_a_job_from_store_to_store_gives_the_bytes_of_a_local_one(run, store, li
 
 
 @pytest.mark.parametrize("line", ["head -n 2 @/left.csv", "schema --json @/left.csv", "sort -c @/text/b.txt"])
-def test_commands_without_a_job(run, line):
+def test_commands_without_a_job_print_the_same_for_urls_and_local_files(run, line):
     assert run(line)[:3] == (0, run(line, here=True).out, b"")
 
 
-def test_sort_with_a_pattern_a_list_of_names_parts_and_its_input_as_output(run, store):
+def test_sort_takes_urls_for_patterns_name_lists_parts_and_in_place_output(run, store):
     lines = b"be quick\nnot to be\nor not\nto be or\n"
     store.put("names", f"{store.url}/text/a.txt\0{store.url}/text/b.txt\0".encode())
     assert run("sort @/text/*.txt").out == run("sort --files0-from @/names").out == lines
@@ -98,7 +98,7 @@ def test_an_index_names_its_documents_by_url(run, store):
     assert f"quick\t{store.url}/text/b.txt".encode() in run("index @/text").out
 
 
-def test_dry_run_json_resume_and_skipped(run, store):
+def test_dry_run_json_resume_and_skipped_options_work_with_urls(run, store):
     assert b"workers" in run("run job.py @/text -o @/out --dry-run").out and store.keys("out") == []
     reports = [json.loads(run("run job.py @/text -o @/out -j0 --resume --json").out) for _ in range(2)]
     assert [one["was_complete"] for one in reports] == [False, True]

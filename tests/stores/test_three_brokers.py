@@ -60,7 +60,7 @@ def wait_for_epochs(stream):
     return time.monotonic() - began_s
 
 
-def test_rolling_restarts_and_kills(tmp_path):
+def test_a_stream_survives_rolling_restarts_and_kills_of_brokers(tmp_path):
     with kafka_cluster() as cluster:
         source = cluster.new_topic(PARTITION_COUNT)
         target = cluster.new_topic(PARTITION_COUNT)

@@ -154,7 +154,7 @@ def test_tasks_count_a_file_until_it_is_replaced(shell, site, validator, has_ran
     assert shell.run("wordcount", *SPLIT, f"{site.url}/a.txt").failed(3, "input changed", "/a.txt", "replaced")
 
 
-def test_the_server_of_the_standard_library(shell, tmp_path):
+def test_files_are_read_from_the_http_server_of_the_standard_library(shell, tmp_path):
     import pyarrow as pa
     import pyarrow.parquet as pq
 
@@ -196,7 +196,7 @@ def test_a_redirect_is_followed_and_an_empty_file_is_empty(shell, site):
         assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/latest", f"{site.url}/empty") == COUNTED
 
 
-def test_content_encodings(shell, site):
+def test_gzip_content_encoding_is_decoded_and_brotli_is_refused(shell, site):
     site.files["/a.txt"] = gzip.compress(TEXT, 1)
     site.headers["Content-Encoding"] = "gzip"
     assert output_of(shell, "wordcount", *SPLIT, f"{site.url}/a.txt") == COUNTED

@@ -59,7 +59,7 @@ def test_parts_are_those_of_a_local_run_and_replace_the_earlier_ones(sh, server)
 
 
 @on_minio_and_soak
-def test_values_of_partitions_that_need_escapes(sh, server):
+def test_partition_values_that_need_escapes_are_written_as_locally(sh, server):
     lines = [json.dumps({"k": value, "n": number}) for number, value in enumerate([*ODD, None])]
     sh.write("odd.jsonl", "\n".join(lines).encode())
     words = "convert", "odd.jsonl", "--partition-by", "k", "--overwrite"
@@ -81,13 +81,13 @@ def test_values_of_partitions_that_need_escapes(sh, server):
     ],
     ids=["empty", "no partitions", "top", "compressed", "skipped rows"],
 )
-def test_other_results(sh, server, words):
+def test_other_kinds_of_results_match_their_local_output(sh, server, words):
     sh.write("empty", b""), sh.write("header.csv", b"k,n\n"), sh.write("bad.csv", rows(50) + b"a,1,2\n")
     assert ("_skipped.jsonl" in same_output(sh, server, *words)) == ("bad.csv" in words)
 
 
 @on_minio_and_soak
-def test_single_files(sh, server):
+def test_single_file_outputs_match_local_ones(sh, server):
     sh.write("large", (random.Random(1).randbytes(1 << 15).hex().encode() + b"\n") * 170)
     jobs = dict.fromkeys(("one.csv", "one.jsonl.gz", "one.parquet"), ("convert", "in.csv"))
     for name, words in (jobs | {"large.txt": ("sort", "large")}).items():
@@ -101,7 +101,7 @@ def test_single_files(sh, server):
 
 
 @on_minio
-def test_places_that_are_refused(sh, server):
+def test_conflicting_output_locations_are_refused(sh, server):
     url = server.url
     objects = {"in/a.csv": rows(3), "file": b"1", "spark/part-00000": b"2", "d.csv/x": b"3"}
     for key, content in objects.items():
@@ -120,7 +120,7 @@ def test_places_that_are_refused(sh, server):
 
 
 @on_minio
-def test_the_root_of_a_bucket_and_folder_markers(sh, server):
+def test_output_may_go_to_a_bucket_root_or_a_prefix_with_folder_markers(sh, server):
     bucket = server.prefix.rstrip("/")
     server.client.create_bucket(Bucket=bucket)
     for flags in (), ("--overwrite",), ("--resume",):
@@ -222,7 +222,7 @@ for workers in 0, 2:
 
 
 @on_minio
-def test_several_sinks_whose_large_parts_are_copied_in_ranges(proxied, server, proxy):
+def test_large_parts_of_several_sinks_are_copied_in_ranges(proxied, server, proxy):
     python(proxied, IN_PYTHON, server.url)
     for name in "rows-0", "rows-2", "counts-0", "counts-2":
         assert stored(server, name) == local(proxied.folder / name) != {}

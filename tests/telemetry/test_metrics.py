@@ -26,7 +26,7 @@ def test_buckets_count_all_values_up_to_their_bound():
     assert (found["wait_seconds_sum",], found["wait_seconds_count",]) == (10, 4)
 
 
-def test_labels_without_a_bound_make_no_series_without_a_bound():
+def test_unbounded_label_values_give_a_bounded_number_of_series():
     counter = Metric("things_total", "Things.", "kind")
     for number in range(10_000):
         counter.add(1, str(number))

@@ -89,7 +89,7 @@ def test_attempts_that_did_not_finish_have_a_status_and_twins_have_links():
     ]
 
 
-def test_both_forms_of_a_request_say_the_same():
+def test_both_encodings_of_a_request_have_the_same_content():
     tasks = []
     origin = origin_of(JOB, TRACE[2] | {"resource": {"service.name": "nightly", 'a"b': "c"}})
     tree = SpanTree(JOB, origin, tasks.append)

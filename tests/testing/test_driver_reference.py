@@ -125,5 +125,5 @@ def check_same(program, windows, options, seeds):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("program", "windows", "options"), thinned(PROGRAMS, WINDOWS, OPTIONS))
-def test_each_call_gives_what_it_gave(program, windows, options):
+def test_each_driver_call_matches_the_reference(program, windows, options):
     check_same(program, windows, options, range(SEEDS))

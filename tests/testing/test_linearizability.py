@@ -53,12 +53,12 @@ WRONG = {
 
 
 @each("name", SOUND)
-def test_what_one_object_explains(name):
+def test_linearizable_histories_are_accepted(name):
     check_history(history(SOUND[name]))
 
 
 @each("name", WRONG)
-def test_what_no_object_explains(name):
+def test_non_linearizable_histories_are_rejected(name):
     assert not is_linearizable(history(WRONG[name])), name
 
 
@@ -70,7 +70,7 @@ def test_the_error_names_the_first_operation_that_does_not_fit():
     assert "put" in str(caught.value) and "11" not in str(caught.value)
 
 
-def test_keys_are_objects_of_their_own():
+def test_keys_are_checked_independently():
     one = history("a 1-2 put,1\na 5-6 get=1")
     other = [operation._replace(key="y") for operation in history("a 3-4 put,2\na 7-8 get=2")]
     check_history(one + other)
@@ -96,7 +96,7 @@ def brute(operations):
     return False
 
 
-def test_it_agrees_with_trying_all_orders():
+def test_the_checker_agrees_with_brute_force():
     rng = random.Random(1)
     answers = []
     for _ in range(1500):
@@ -140,7 +140,7 @@ def long_history(rng, count, clients, values, lost=0.01):
 
 @pytest.mark.slow
 @each("values", [3, 10**6])
-def test_long_histories_of_one_key(values):
+def test_long_histories_of_one_key_are_checked_efficiently(values):
     """Ten clients that are always at work: the time of a search that tried too much would be felt."""
     check_history(long_history(random.Random(values), 10_000, 10, values, lost=0.002))
     operations = long_history(random.Random(values), 2_000, 10, values)

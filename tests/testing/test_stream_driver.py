@@ -54,7 +54,7 @@ def test_a_session_that_grows_names_the_rows_that_it_replaces():
 
 
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
-def test_the_last_rows_are_those_of_files(tmp_path, windows):
+def test_the_final_rows_match_a_batch_job(tmp_path, windows):
     draw = random.Random(3)
     source = mr.testing.stream_source(columns=COLUMNS)
     driver = mr.testing.StreamDriver(program(source, windows))
@@ -90,7 +90,7 @@ def test_the_last_rows_are_those_of_files(tmp_path, windows):
         lambda rows: mr.from_items([{"ts": 1}]).with_time("ts", disorder=None).window(mr.Tumbling("1s")).agg(),
     ],
 )
-def test_what_it_does_not_play(make):
+def test_the_driver_refuses_unsupported_programs(make):
     rows = mr.testing.stream_source(columns=COLUMNS).with_time("ts", unit="s")
     with pytest.raises(mr.UsageError, match=r"a stream has|StreamDriver: "):
         mr.testing.StreamDriver(make(rows))
@@ -120,7 +120,7 @@ def counting(windows, columns=None, *, by=("user",), disorder=None, **how):
         (lambda driver: (driver.finish(), driver.push({})), "has finished"),
     ],
 )
-def test_a_mistake_is_said_and_changes_nothing(mistake):
+def test_an_invalid_call_is_reported_and_changes_nothing(mistake):
     driver = counting(mr.Tumbling("10s"))
     driver.push({"user": "ann"}, time=0)
     with pytest.raises(mr.UsageError, match=mistake[1]):
@@ -130,7 +130,7 @@ def test_a_mistake_is_said_and_changes_nothing(mistake):
 
 
 @pytest.mark.parametrize("columns", [{}, {"a": "nope"}, ["a"]])
-def test_columns_that_are_none_are_refused(columns):
+def test_invalid_columns_are_refused(columns):
     with pytest.raises(mr.UsageError, match="write "):
         mr.testing.stream_source(columns=columns)
 
@@ -281,7 +281,7 @@ def test_an_interval_join_waits_for_both_sources():
     assert driver.rows() == []
 
 
-def test_an_asof_join_goes_on_when_a_source_is_idle():
+def test_an_asof_join_continues_when_a_source_is_idle():
     trades = events()
     prices = events(price=int)
     driver = mr.testing.StreamDriver(timed(trades).join_asof(timed(prices), on="ts", by="user").select("ts", "price"))

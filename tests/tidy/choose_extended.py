@@ -24,22 +24,22 @@ CASE_OVERHEAD_S = 0.003  # pytest's and pytest-xdist's work for each case, which
 HEAD = "# The extended tier, which choose_extended.py chose among {} tests. Correct or delete lines as needed.\n"
 
 WHOLE_JOBS = {
-    "text": "test_wordcount.py::test_it_prints_sorted_lines",
-    "aggregate": "test_aggregate.py::test_the_same_bytes_however_it_runs",
+    "text": "test_wordcount.py::test_wordcount_prints_sorted_lines",
+    "aggregate": "test_aggregate.py::test_aggregate_output_is_identical_in_every_execution_mode",
     "operators": "test_python_functions.py::test_the_command_gives_the_same_bytes_as_a_program",
     "analytic": "test_window_jobs.py::test_all_phases_and_scans_give_the_same_parts",
     "keyed": "test_batch_jobs.py::test_several_partitions_give_the_rows_of_the_reference",
     "corpus": "test_chains.py::test_later_steps_get_the_kept_rows_with_their_partition_columns",
     "hadoop": "test_recorded_answers.py::test_the_answer_is_hadoops",
-    "index": "test_verbs.py::test_index",
+    "index": "test_verbs.py::test_index_matches_the_reference",
     "line sort": "test_sort.py::test_a_large_compressed_file_is_cut_only_between_records",
     "grep": "test_grep.py::test_options_are_spelled_as_for_gnu_grep",
-    "join": "test_joins.py::test_each_way_to_join",
+    "join": "test_joins.py::test_each_join_type_matches_the_reference",
     "Parquet": "test_parquet.py::test_rows_are_written_with_their_types",
     "killed worker": "test_faults.py::test_a_process_that_dies_costs_one_attempt",
     "resumed job": "test_resume.py::test_nothing_of_a_resumed_job_depends_on_how_it_is_run",
-    "stream": "test_stream.py::test_the_same_command_goes_on_after_a_signal",
-    "view": "test_same_answers.py::test_batch_stream_and_both",
+    "stream": "test_stream.py::test_the_same_command_resumes_after_a_signal",
+    "view": "test_same_answers.py::test_batch_stream_and_combined_views_give_the_same_answers",
     "cluster": "test_cluster_jobs.py::test_words_are_counted",
     "service": "test_jobs.py::test_a_verb_writes_what_the_command_writes_and_both_list_it",
 }

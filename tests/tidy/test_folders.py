@@ -120,7 +120,7 @@ KINDS_OF_TESTS = (
     "netlab",
     "sanitize",
     "service/browser",
-    "sharing",
+    "support",
     "simulation",
     "stages/toy_kind",  # a kind of stage that a test adds
     "stores",

@@ -31,7 +31,7 @@ def tops(modules: set[str]) -> set[str]:
     return {module.split(".")[0] for module in modules}
 
 
-def test_import_mrcore_loads_nothing_of_it_and_no_dependency(tmp_path: Path) -> None:
+def test_import_mrcore_loads_no_submodule_and_no_dependency(tmp_path: Path) -> None:
     modules = loaded_by("import mrcore", tmp_path)
     assert {module for module in modules if module.startswith("mrcore")} == {"mrcore"}
     assert tops(modules) & EVERY_DEPENDENCY == set()

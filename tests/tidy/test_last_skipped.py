@@ -47,7 +47,7 @@ def project(pytester, monkeypatch):
     return pytester
 
 
-def test_what_the_workers_of_one_run_have_skipped_runs_in_the_next(project):
+def test_tests_skipped_by_the_workers_of_one_run_are_selected_in_the_next(project):
     project.runpytest_subprocess("-n", "1").assert_outcomes(passed=2, skipped=4, xfailed=1)
     project.makepyfile(peer="")
     result = project.runpytest_subprocess("-n", "1", "--last-skipped", "-rp")

@@ -374,12 +374,12 @@ def test_strings_name_only_modules_of_lower_layers() -> None:
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_this_repository_keeps(rule: Rule) -> None:
+def test_this_repository_follows_each_layer_rule(rule: Rule) -> None:
     assert breaches(rule, read_tree()) == []
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_a_breach_is_seen_of(rule: Rule) -> None:
+def test_a_violation_of_each_layer_rule_is_detected(rule: Rule) -> None:
     for path, text in RULES[rule].items():
         assert breaches(rule, {path: text}), f"{path}: {text!r}"
     assert breaches(rule, SOUND) == []

@@ -61,5 +61,5 @@ def test_this_repository_repeats_only_atomic_groups():
         (r'r"(?:ab)*[)]*+\)++"', False),
     ],
 )
-def test_a_breach_is_seen(source, is_breach):
+def test_a_violation_of_the_possessive_group_rule_is_detected(source, is_breach):
     assert bool(breaches(possessive_groups_are_atomic, {"mrcore/a.py": source})) == is_breach

@@ -113,12 +113,12 @@ SOUND = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_this_repository_keeps(rule: Rule) -> None:
+def test_this_repository_follows_each_shape_rule(rule: Rule) -> None:
     assert breaches(rule, read_tree(), EXCEPTIONS.get(rule)) == []
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_a_breach_is_seen_of(rule: Rule) -> None:
+def test_a_violation_of_each_shape_rule_is_detected(rule: Rule) -> None:
     for path, text in RULES[rule].items():
         assert breaches(rule, {path: text}), f"{path}: {text[:80]!r}"
     assert breaches(rule, SOUND) == []

@@ -41,7 +41,7 @@ def here(pytester: pytest.Pytester) -> pytest.Pytester:
         (["-m", "slow"], "slow"),
     ],
 )
-def test_long_ones_run_when_asked_for(here, words, run):
+def test_slow_and_soak_tests_run_only_when_requested(here, words, run):
     done = here.inline_run(*words)
     assert done.ret == 0
     assert [call.item.name[5:] for call in done.getcalls("pytest_runtest_setup")] == run.split()

@@ -170,18 +170,18 @@ SOUND = {
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_this_repository_keeps(rule: Rule) -> None:
+def test_this_repository_follows_each_socket_and_order_rule(rule: Rule) -> None:
     assert breaches(rule, read_tree(), EXCEPTIONS.get(rule)) == []
 
 
 @pytest.mark.parametrize("rule", RULES)
-def test_a_breach_is_seen_of(rule: Rule) -> None:
+def test_a_violation_of_each_socket_and_order_rule_is_detected(rule: Rule) -> None:
     for path, text in RULES[rule].items():
         assert breaches(rule, {path: text}), f"{path}: {text!r}"
     assert breaches(rule, SOUND) == []
 
 
-def test_an_exception_that_nothing_needs_is_a_breach() -> None:
+def test_an_unused_exemption_is_a_violation() -> None:
     assert breaches(no_order_by_address_or_hash, SOUND, {"mrcore/a.py::f": "no longer true"}) == [
         "mrcore/a.py::f: listed as an exception that is no longer needed"
     ]

@@ -76,7 +76,7 @@ def test_only_lowering_asks_for_the_kind_of_a_stage():
         "aggregation_of(stage)",
     ],
 )
-def test_a_question_for_the_kind_is_a_breach_outside_of_stages(question):
+def test_checking_the_stage_kind_outside_of_stages_is_a_violation(question):
     assert breaches(kinds_stay_in_their_folders, {"mrcore/runtime/driver.py": question})
     assert breaches(kinds_stay_in_their_folders, {"mrcore/stages/text/driver.py": question}) == []
 

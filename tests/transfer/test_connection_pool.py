@@ -22,7 +22,7 @@ def _none_before(monkeypatch):
     monkeypatch.setattr(connection_pool, "_idle", [])
 
 
-def test_a_line_is_taken_once_by_who_needs_the_same():
+def test_a_pooled_connection_is_taken_once_and_only_for_the_same_address_and_purpose():
     connection = FakeConnection()
     keep_connection("a:1", "list", connection)
     assert (take_connection("a:1", "other"), take_connection("b:1", "list")) == (None, None)
@@ -33,14 +33,14 @@ def test_a_line_is_taken_once_by_who_needs_the_same():
     )
 
 
-def test_several_lines_wait_for_several_threads():
+def test_the_pool_keeps_several_connections_for_several_threads():
     connections = [FakeConnection(), FakeConnection()]
     for connection in connections:
         keep_connection("a:1", "list", connection)
     assert [take_connection("a:1", "list") for _ in range(3)] == [connections[1], connections[0], None]
 
 
-def test_old_lines_and_too_many_are_closed(monkeypatch):
+def test_old_and_excess_connections_are_closed(monkeypatch):
     connections = [FakeConnection() for _ in range(IDLE_MAX + 2)]
     for number, connection in enumerate(connections):
         keep_connection("a:1", str(number), connection)
@@ -50,7 +50,7 @@ def test_old_lines_and_too_many_are_closed(monkeypatch):
     assert take_connection("a:1", "9") is None and late.is_closed
 
 
-def test_a_child_leaves_the_lines_of_its_parent_alone(monkeypatch):
+def test_a_child_process_leaves_the_connections_of_its_parent_alone(monkeypatch):
     keep_connection("a:1", "list", connection := FakeConnection())
     monkeypatch.setattr(os, "getpid", lambda: -1)
     assert take_connection("a:1", "list") is None and not connection.is_closed

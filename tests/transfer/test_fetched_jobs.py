@@ -56,7 +56,7 @@ class Fetching(Apart):
         return None
 
 
-def test_tasks_read_what_they_fetch_as_if_it_were_there(tmp_path, monkeypatch):
+def test_tasks_read_fetched_files_like_local_ones(tmp_path, monkeypatch):
     rng = random.Random(7)
     for number in range(4):
         (tmp_path / f"{number}.txt").write_text(" ".join(f"{rng.randrange(900):x}" for _ in range(3000)))

@@ -49,7 +49,7 @@ def known(path):
 
 
 @pytest.mark.sampled(2)
-def test_many_slices_and_whole_files_come_as_they_are(port, tmp_path):
+def test_many_slices_and_whole_files_arrive_unchanged(port, tmp_path):
     names = [f"p0.0.{number}.1" for number in range(150)]
     for name in names:
         port.write_run(name)
@@ -71,7 +71,7 @@ def test_many_slices_and_whole_files_come_as_they_are(port, tmp_path):
         assert disk.held == sum(one.size for one in told) == sum(path.stat().st_size for path in port.target.iterdir())
 
 
-def test_a_fetch_goes_on_at_the_byte_where_a_connection_broke(port, soon):
+def test_a_fetch_resumes_at_the_byte_where_a_connection_broke(port, soon):
     path = port.write_run("p0.0.0.1", 1 << 20)
     size = path.stat().st_size
     with relay(port.port, 100_000, size // 2) as (between, carried), port.fetcher() as fetcher:
@@ -104,7 +104,7 @@ def test_a_connection_that_ends_at_its_start_is_made_again(port, soon, carried_b
         assert isinstance(port.told()[0], Fetched)
 
 
-def test_a_holder_that_stalls_or_is_not_there_does_not_keep_the_others(plain, soon):
+def test_a_stalled_or_absent_holder_does_not_block_the_others(plain, soon):
     path = plain.write_run("p0.0.0.1")
     gone = threading.Event()
     with (
@@ -138,7 +138,7 @@ def test_a_file_comes_from_another_holder_when_the_first_one_is_late(plain, monk
         gone.set()
 
 
-def test_silence_ends_a_try(plain, soon, monkeypatch):
+def test_a_fetch_from_a_silent_holder_times_out(plain, soon, monkeypatch):
     monkeypatch.setattr(fetch_asking, "SILENCE_NS", 50_000_000)
     gone = threading.Event()
     with relay(plain.port, *[60] * 9, then=gone.wait) as (stalls, carried), plain.fetcher() as fetcher:
@@ -148,7 +148,7 @@ def test_silence_ends_a_try(plain, soon, monkeypatch):
         gone.set()
 
 
-def test_damage_is_found_before_a_file_has_its_name(plain):
+def test_damage_is_detected_before_a_file_gets_its_final_name(plain):
     footer, other, sound = (plain.write_run(f"p0.0.{number}.1") for number in range(3))
     told = known(other)
     for path, at in ((footer, -100), (other, 100)):
@@ -165,7 +165,7 @@ def test_damage_is_found_before_a_file_has_its_name(plain):
 
 
 @pytest.mark.parametrize(("job", "key"), [(JOB, bytes(32)), ("sums", KEY), (JOB, b"s" * 32)])
-def test_nobody_reads_without_the_key_of_the_job(plain, soon, job, key):
+def test_a_fetch_without_the_job_key_is_refused(plain, soon, job, key):
     path = plain.write_run("p0.0.0.1")
     plain.server.serve("sums", b"s" * 32, os.fsencode(plain.source))
     with plain.fetcher(job, key) as fetcher:
@@ -173,7 +173,7 @@ def test_nobody_reads_without_the_key_of_the_job(plain, soon, job, key):
         assert [one.reason for one in plain.told()] == [LossReason.UNREACHABLE]
 
 
-def test_somebody_between_the_two_sides_gets_nothing(tmp_path, soon):
+def test_a_man_in_the_middle_gets_no_data(tmp_path, soon):
     """He has a certificate of his own, and passes on what both sides say."""
     certificate = own_certificate(os.fsencode(tmp_path))._replace(binding=b"the server's own certificate has")
     with DataPort(tmp_path, certificate) as port, port.fetcher() as fetcher:
@@ -181,7 +181,7 @@ def test_somebody_between_the_two_sides_gets_nothing(tmp_path, soon):
         assert [one.reason for one in port.told()] == [LossReason.UNREACHABLE]
 
 
-def test_a_full_disk_ends_all_and_is_told_once(plain, tmp_path):
+def test_a_full_disk_ends_all_fetches_and_is_reported_once(plain, tmp_path):
     paths = [plain.write_run(f"p0.0.{number}.1", 1 << 18) for number in range(3)]
     with contextlib.closing(DiskBudget.create(os.fsencode(tmp_path / "disk"), 2 << 20)) as disk:
         with plain.fetcher(disk=disk) as fetcher:

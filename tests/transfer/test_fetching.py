@@ -261,7 +261,7 @@ def test_each_file_comes_whole_and_once_or_is_reported_once(moods, files, in_fli
 
 @settings(deadline=None)
 @given(st.lists(st.sampled_from(MOODS), min_size=12, max_size=12), files, st.integers(0, 1 << 30))
-def test_new_places_may_be_told_at_any_time(moods, files, seed):
+def test_new_locations_may_be_announced_at_any_time(moods, files, seed):
     """Some are of another attempt, and some come after a file was lost. Each answer is still the last one or none."""
     sizes = {f"p0.0.{at}.{attempt}": one[1] or 0 for at, one in enumerate(files) for attempt in (1, 2, 3)}
     world = World({f"h{at}": mood for at, mood in enumerate(moods)}, sizes, seed=seed)
@@ -329,7 +329,7 @@ def test_a_network_that_breaks_again_and_again_gives_a_file_in_the_end():
     assert world.stored and next(world.core._asking._numbers) > 10
 
 
-def test_a_file_that_breaks_each_connection_does_not_keep_the_others():
+def test_a_file_that_breaks_each_connection_does_not_block_the_others():
     sizes = {f"p0.0.{at}.1": 9 << 20 for at in range(20)}
     world = told(World({"a": "has a bad file"}, sizes), *[wanted(name, "a") for name in sizes])
     world.run()
@@ -354,7 +354,7 @@ def test_slow_holders_do_not_keep_the_others_waiting():
     assert sorted(world.stored_at) == [f"p0.0.{at}.1" for at in range(20, 24)]
 
 
-def test_of_two_outputs_of_one_task_the_later_one_counts():
+def test_the_later_of_two_outputs_of_one_task_is_used():
     sizes = {"p0.0.0.1": 9 << 20, "p0.0.0.2": 9 << 20, "p0.0.1.1": 9 << 20}
     world = told(World({"a": "sound", "b": "sound"}, sizes), wanted("p0.0.0.1", "a"), wanted("p0.0.1.1", "a"))
     world.run(until=lambda: world.written)
@@ -380,7 +380,7 @@ def test_outputs_are_told_apart_by_task_and_not_by_attempt():
     assert keys == ["p0.1.7"] * 3 + ["p0.1.7.part-2"] * 2 + ["p0.1.7.part-3", "p0.1.2", "p0.7"]
 
 
-def test_a_lost_file_is_fetched_from_a_place_that_is_told_later():
+def test_a_lost_file_is_fetched_from_a_location_announced_later():
     world = told(World({"a": "refuses", "b": "sound"}, {"p0.0.0.1": 5}), wanted("p0.0.0.1", "a"))
     world.run()
     assert len(world.lost) == 1
@@ -388,7 +388,7 @@ def test_a_lost_file_is_fetched_from_a_place_that_is_told_later():
     assert world.stored_at and len(world.lost) == 1
 
 
-def test_who_insists_on_a_lost_file_has_its_holder_tried_once_more_after_a_pause():
+def test_requesting_a_lost_file_again_retries_its_holder_after_a_pause():
     for mood, seconds in (("refuses", 1), ("dark", 1 + 2)):
         world = told(World({"a": mood, "b": "sound"}, {"p0.0.0.1": 5}), wanted("p0.0.0.1", "a"))
         world.run()

@@ -146,7 +146,7 @@ def test_a_holder_without_the_copy_that_it_should_have_leaves_the_answer_to_the_
     assert network.hedges.sent > network.hedges.won
 
 
-def test_hedges_are_paid_by_other_requests():
+def test_the_budget_for_hedges_comes_from_other_requests():
     hedges = Hedges()
     assert [hedges.take() for _ in range(3)] == [True, True, False]
     for _ in range(20):

@@ -106,7 +106,7 @@ def test_unauthenticated_peers_are_dropped(port, monkeypatch):
             assert ended(peer)
 
 
-def test_unauthenticated_peers_are_in_each_others_way_and_in_that_of_no_reader(port, monkeypatch):
+def test_unauthenticated_peers_displace_only_each_other_and_no_reader(port, monkeypatch):
     monkeypatch.setattr(segment_server, "UNAUTHENTICATED_MAX", 2)
     run = port.write_run("p0.0.0.1")
     with connected(port) as early, contextlib.ExitStack() as stack:
@@ -132,7 +132,7 @@ def test_an_endless_frame_is_refused_by_its_length(port):
 
 
 @pytest.mark.slow
-def test_a_reader_that_takes_nothing_is_dropped_and_others_are_told_to_wait(port, monkeypatch):
+def test_a_stalled_reader_is_dropped_and_others_are_asked_to_wait(port, monkeypatch):
     monkeypatch.setattr(segment_server, "TAKE_S", 0.3)
     large = port.write_run("p0.0.0.1", 4 << 20)
     small = port.write_run("p0.0.1.1")
@@ -149,7 +149,7 @@ def test_a_reader_that_takes_nothing_is_dropped_and_others_are_told_to_wait(port
         assert kinds == {Kind.FILE}
 
 
-def test_a_server_that_is_closed_ends_what_it_does(port):
+def test_closing_a_server_ends_its_transfers(port):
     large = port.write_run("p0.0.0.1", 4 << 20)
     with connected(port) as reading, connected(port), socket.create_connection(("127.0.0.1", port.port)):
         reading.ask(ask([large.name]))

@@ -34,7 +34,7 @@ def named(rows):
     return [row["city"] for row in rows]
 
 
-def test_keys_ranges_prefixes_and_tops_of_rows(cities):
+def test_a_view_of_rows_answers_key_range_prefix_and_top_queries(cities):
     assert cities["DE", "Bonn"] == {"land": "DE", "city": "Bonn", "n": 3} and cities[None, "Atlantis"]["n"] == 2
     assert ("DE", "Bon") not in cities and cities.get(("DE", "Ulm"), 0) == 0
     assert named(cities.scan(("DE", "Bonn"), "FR")) == ["Bonn", "Kiel", "Hof", "Ulm"]
@@ -58,7 +58,7 @@ def test_keys_ranges_prefixes_and_tops_of_rows(cities):
         (lambda view: answer(view.now(), ViewQuestion([b"a", b"b"], b"")), "key has 3 values"),
     ],
 )
-def test_a_question_that_makes_no_sense(cities, ask, said):
+def test_an_invalid_query_is_refused(cities, ask, said):
     with pytest.raises(mr.UsageError, match=said):
         ask(cities)
 
@@ -174,7 +174,7 @@ def test_plain_data_comes_back_and_is_strict_json():
         (lambda path: mr.View("v", "shop", "1d", path.parent).end_of(sales(path, follow=True).plan), "at= and keep="),
     ],
 )
-def test_what_is_no_view(tmp_path, make, said):
+def test_invalid_views_are_refused_and_write_nothing(tmp_path, make, said):
     sell(tmp_path / "in.csv", 0, 3)
     with pytest.raises(mr.MrcoreError, match=said):
         make(tmp_path / "in.csv")
@@ -196,7 +196,7 @@ def test_what_is_no_view(tmp_path, make, said):
         ),
     ],
 )
-def test_a_document_that_lies_is_refused(cities, tmp_path, change, said):
+def test_a_forged_document_is_refused(cities, tmp_path, change, said):
     path = tmp_path / "cities" / "CURRENT"
     content = json.loads(path.read_text())
     del content["check"]

@@ -60,7 +60,7 @@ def in_order(elements):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_batch_stream_and_both(tmp_path, name):
+def test_batch_stream_and_combined_views_give_the_same_answers(tmp_path, name):
     path = tmp_path / "sales.csv"
     both = tmp_path / "both"
     alone = tmp_path / "stream"
@@ -92,7 +92,7 @@ def test_batch_stream_and_both(tmp_path, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["counts", "groups"])
-def test_several_workers_and_reducers(tmp_path, name):
+def test_views_give_the_same_answers_with_several_workers_and_reducers(tmp_path, name):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
     for path in paths:
         sell(path, 0, 50)
@@ -172,7 +172,7 @@ REFUSED = {
 
 
 @pytest.mark.parametrize("why", REFUSED)
-def test_what_cannot_be_merged_exactly_is_refused(tmp_path, why):
+def test_results_that_cannot_be_merged_exactly_are_refused(tmp_path, why):
     sell(tmp_path / "sales.csv", 0, 20)
     rows = sales(tmp_path / "sales.csv", follow=True)
     (program, history) = REFUSED[why]

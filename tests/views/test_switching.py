@@ -53,7 +53,7 @@ def files_in(folder):
 
 
 @pytest.mark.slow
-def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
+def test_a_view_survives_a_batch_job_killed_at_each_step_of_its_switch(tmp_path):
     log = tmp_path / "log"
     folder = tmp_path / "view"
     versions = set()
@@ -86,7 +86,7 @@ def test_a_batch_job_is_killed_at_each_step_of_its_switch(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_stream_is_killed_at_each_step_of_a_cut_and_of_dropping_a_generation(tmp_path):
+def test_a_view_survives_a_stream_killed_at_each_step_of_a_cut_or_generation_drop(tmp_path):
     for step in itertools.count():
         here = tmp_path / str(step)
         log = here / "log"
@@ -125,7 +125,7 @@ def shouted(log):
 
 
 @pytest.mark.slow
-def test_a_new_stream_is_killed_at_each_step_until_it_has_replaced_the_old_one(tmp_path):
+def test_a_view_survives_a_new_stream_killed_at_each_step_of_its_takeover(tmp_path):
     log = tmp_path / "log"
     answers = set()
     log.write_text("Cat cat\n")
@@ -218,7 +218,7 @@ def test_a_reader_that_misses_a_file_looks_again(tmp_path, monkeypatch):
     assert mr.serve(tmp_path / "view").as_of == (2, None, None, None)
 
 
-def test_replaced_generations_go_and_the_others_are_merged(tmp_path):
+def test_replaced_generations_are_removed_and_the_others_are_merged(tmp_path):
     log = tmp_path / "log"
     folder = tmp_path / "view"
     log.write_text("old\n")
@@ -254,7 +254,7 @@ def test_cuts_are_bounded_and_only_go_forward(tmp_path, monkeypatch):
         assert mr.serve(folder)["cat"] == 6
 
 
-def test_a_cut_for_which_nobody_writes_a_view_keeps_no_files_for_ever(tmp_path, monkeypatch):
+def test_an_unused_cut_does_not_keep_files_forever(tmp_path, monkeypatch):
     log = tmp_path / "log"
     log.write_text("cat\n")
     with running(words(log, follow=True), mr.View("w"), tmp_path / "state", snapshot="1h") as stream:
@@ -268,7 +268,7 @@ def test_a_cut_for_which_nobody_writes_a_view_keeps_no_files_for_ever(tmp_path, 
         assert not list(tmp_path.glob("state/live-0/*.keys"))
 
 
-def test_a_start_mends_what_a_power_failure_took_since_the_last_snapshot(tmp_path):
+def test_a_start_restores_data_lost_in_a_power_failure_since_the_last_snapshot(tmp_path):
     log = tmp_path / "log"
     view = mr.View("w", at=tmp_path / "view")
     log.write_text("cat\n")
@@ -315,7 +315,7 @@ def test_readers_see_nothing_of_the_epochs_that_a_start_reads_again(tmp_path, mo
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("before", "after"), [(2, 1), (1, 2)])
-def test_another_number_of_workers_adds_the_same_after_a_crash(tmp_path, before, after):
+def test_another_number_of_workers_adds_the_same_rows_after_a_crash(tmp_path, before, after):
     paths = [tmp_path / "a.csv", tmp_path / "b.csv"]
     view = mr.View("t", at=tmp_path / "view")
 
@@ -334,7 +334,7 @@ def test_another_number_of_workers_adds_the_same_after_a_crash(tmp_path, before,
     assert mr.serve(view.at).scan() == totals().collect(INLINE)
 
 
-def test_what_would_lose_a_stream_or_another_view_is_refused(tmp_path):
+def test_a_write_that_would_lose_a_stream_or_another_view_is_refused(tmp_path):
     log = tmp_path / "log"
     folder = tmp_path / "view"
     log.write_text("cat\n")
@@ -357,7 +357,7 @@ def test_what_would_lose_a_stream_or_another_view_is_refused(tmp_path):
         os.close(lock)
 
 
-def test_a_state_that_was_begun_without_generations_goes_on_and_says_so(tmp_path, monkeypatch):
+def test_a_state_without_generations_resumes_with_a_note(tmp_path, monkeypatch):
     log = tmp_path / "log"
     log.write_text("cat\n")
     with monkeypatch.context() as patched:

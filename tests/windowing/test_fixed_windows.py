@@ -33,7 +33,7 @@ def ends(layout, time):
     st.integers(0, 12),
     st.integers(-40, 40) | st.integers(TIME_MIN + 1, TIME_MAX - 1),
 )
-def test_the_windows_of_a_time_are_those_that_have_it(size, every, offset, time):
+def test_a_time_is_assigned_to_the_windows_that_contain_it(size, every, offset, time):
     size = max(size, every)
     windows = Sliding(f"{size}us", f"{every}us", f"{offset}us")
     layout = Lattice(size, every, offset)
@@ -45,7 +45,7 @@ def test_the_windows_of_a_time_are_those_that_have_it(size, every, offset, time)
     assert all(one.start <= pane and pane + layout.pane_size <= one.end for one in found)
 
 
-def test_windows_of_the_suite_of_flink():  # SlidingEventTimeWindowsTest, TumblingEventTimeWindowsTest
+def test_window_assignment_matches_the_test_suite_of_flink():  # SlidingEventTimeWindowsTest, TumblingEventTimeWindowsTest
     for (size, every, offset), time, starts in [
         ((5000, 1000, 0), 0, range(-4000, 1, 1000)),
         ((5000, 1000, 0), 4999, range(0, 4001, 1000)),
@@ -90,7 +90,7 @@ def days_in(zone, count=1, offset=0):
         ("Pacific/Apia", (2011, 12, 29), 24),  # the 30th did not exist
     ],
 )
-def test_a_day_is_as_long_as_clocks_say(zone, day, hours):
+def test_the_length_of_a_day_follows_the_local_clock(zone, day, hours):
     noon = microseconds(datetime.datetime(*day, 12, tzinfo=ZoneInfo(zone)))
     days = days_in(zone)
     window = days.window(days.end_after(noon))
@@ -115,7 +115,7 @@ def test_days_follow_one_another(zone, day, time, kind):
     assert days.pane_of(window.start) == days.pane_of(window.end - 1) == window.start
 
 
-def test_windows_show_themselves_as_they_are_written():
+def test_the_repr_of_a_window_matches_its_definition():
     made = [
         Tumbling("10s"),
         Tumbling("7d", offset="4d"),
@@ -138,6 +138,6 @@ def test_windows_show_themselves_as_they_are_written():
         (lambda: Sessions("10"), "gap='10' is not a duration"),
     ],
 )
-def test_windows_that_cannot_be(make, message):
+def test_invalid_windows_are_refused(make, message):
     with pytest.raises(UsageError, match=message):
         make()

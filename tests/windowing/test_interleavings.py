@@ -79,7 +79,7 @@ def check(partitions, windows, disorder, grace, draw, most):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
-def test_a_thousand_orders_of_one_story(windows):
+def test_a_thousand_interleavings_of_one_input_give_correct_windows(windows):
     draw = random.Random(17)
     partitions = draw_story(draw)
     for _ in range(1000 // len(WINDOWS)):
@@ -87,5 +87,5 @@ def test_a_thousand_orders_of_one_story(windows):
 
 
 @given(st.randoms(use_true_random=False), st.sampled_from(WINDOWS), st.integers(0, 12), st.integers(0, 12))
-def test_any_order_of_any_story(draw, windows, disorder, grace):
+def test_any_interleaving_of_any_input_gives_correct_windows(draw, windows, disorder, grace):
     check(draw_story(draw), windows, disorder, grace, draw, draw.choice((1, 7, 1024)))

@@ -22,7 +22,7 @@ from mrcore.windowing.times import DURATION_MAX, TIME_MAX, TIME_MIN, add, parse_
         (datetime.timedelta(days=1, seconds=2, microseconds=3), 86_402_000_003),
     ],
 )
-def test_durations(written, microseconds):
+def test_durations_are_parsed_to_microseconds(written, microseconds):
     assert parse_duration(written, "gap") == microseconds
 
 
@@ -35,7 +35,7 @@ def test_a_duration_without_a_unit_is_refused(written):
 @pytest.mark.parametrize(
     ("written", "least"), [("0s", 1), ("-1s", 0), (datetime.timedelta(-1), 0), ("292472d" * 400, 0)]
 )
-def test_durations_out_of_range(written, least):
+def test_durations_out_of_range_are_refused(written, least):
     with pytest.raises(UsageError, match="it must be"):
         parse_duration(written, "size", least=least)
 

@@ -1,4 +1,4 @@
-"""Stories of windows as text, many from the suites of other engines; see ``tests/sharing/window_stories.py``."""
+"""Stories of windows as text, many from the suites of other engines; see ``tests/support/window_stories.py``."""
 
 from pathlib import Path
 
@@ -9,6 +9,6 @@ STORIES = Path(__file__).parent / "transcripts"
 
 
 @pytest.mark.parametrize("name", sorted(path.name for path in STORIES.glob("*.txt")))
-def test_a_story_has_the_answers_that_are_written(name):
+def test_each_transcript_replays_as_written(name):
     text = (STORIES / name).read_text()
     assert play(text) == text

@@ -50,7 +50,7 @@ def test_a_partition_that_comes_back_is_not_behind_the_others():
     assert clock.watermark == 70
 
 
-def test_times_near_the_ends_of_their_range():
+def test_the_watermark_stays_in_range_for_extreme_times():
     clock = PartitionClock(disorder=10)
     clock.take(TIME_MIN + 1)
     assert clock.watermark == TIME_MIN
@@ -58,7 +58,7 @@ def test_times_near_the_ends_of_their_range():
     assert clock.watermark == TIME_MAX - 12
 
 
-def test_the_watermark_of_all_is_the_least():
+def test_the_combined_watermark_is_the_minimum_of_the_partitions():
     all_of_them = Watermarks()
     assert all_of_them.find("a") == all_of_them.find("b") == TIME_MIN
     all_of_them.advance("a", 100)
@@ -72,7 +72,7 @@ def test_the_watermark_of_all_is_the_least():
     assert all_of_them.combined == TIME_MAX
 
 
-def test_an_idle_partition_holds_nobody_up_and_comes_back_at_the_floor():
+def test_an_idle_partition_blocks_no_other_and_rejoins_at_the_floor():
     both = Watermarks()
     both.find("a"), both.find("b")
     both.advance("a", 10), both.advance("b", 5)
@@ -85,7 +85,7 @@ def test_an_idle_partition_holds_nobody_up_and_comes_back_at_the_floor():
     assert (both.combined, both.slowest) == (90, "b")  # not 6, where b's own events are
 
 
-def test_time_goes_on_with_the_clock_if_all_are_idle():
+def test_time_follows_the_clock_if_all_partitions_are_idle():
     both = Watermarks()
     both.find("a"), both.find("b")
     both.rest("a", 1000)
@@ -111,7 +111,7 @@ STEPS = st.tuples(st.sampled_from("abc"), st.sampled_from(("advance", "rest", "f
 
 
 @given(st.lists(STEPS))
-def test_the_watermark_of_all_never_falls(steps):
+def test_the_combined_watermark_never_decreases(steps):
     watermarks = Watermarks()
     last = TIME_MIN
     for name in "abc":

@@ -373,7 +373,7 @@ plain = st.recursive(
 
 
 @given(tag=st.sampled_from([cls.__struct_config__.tag for cls in TYPES]), body=st.lists(plain, max_size=9))
-def test_any_values_behind_a_tag_are_a_message_or_a_protocol_error(tag, body):
+def test_any_values_after_a_tag_give_a_message_or_a_protocol_error(tag, body):
     payload = msgspec.msgpack.encode([tag, *body])
     for codec in (FROM_WORKER, FROM_COORDINATOR):
         with contextlib.suppress(ProtocolError):
@@ -426,7 +426,7 @@ def test_an_unknown_message_is_skipped_from_a_newer_peer_and_refused_from_all_ot
         [["lease_lost"]],
     ],
 )
-def test_what_is_wrong_from_an_equal_peer_is_wrong_from_a_newer_one(payload):
+def test_an_invalid_message_is_refused_from_a_newer_peer_too(payload):
     with pytest.raises(ProtocolError):
         FROM_COORDINATOR.decode(msgspec.msgpack.encode(payload), peer_is_newer=True)
 

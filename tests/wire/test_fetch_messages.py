@@ -70,7 +70,7 @@ def test_both_ends_know_which_bytes_follow_which_answer(asked, data):
     assert not reader.is_waiting
 
 
-def test_the_bytes_are_those_of_the_page():
+def test_the_bytes_match_the_documentation():
     page = (Path(__file__).parents[2] / "docs/reference/formats/fetch.md").read_text()
     reader, server = ends()
     ask = reader.ask(5, ["p0.0.0.1", "p0.0.1.1"], 0, 1 << 20)
@@ -82,7 +82,7 @@ def test_the_bytes_are_those_of_the_page():
     ]
 
 
-def test_a_request_with_one_byte_changed_is_never_believed():
+def test_a_request_with_one_byte_changed_is_never_accepted():
     reader, _ = ends()
     first = reader.greeting + reader.ask(WHOLE, ["p0.0.0.1"], 0, 9)
     stream = first + reader.ask(WHOLE, ["p0.0.1.1"], 0, 9)
@@ -104,7 +104,7 @@ def test_an_answer_with_one_byte_changed_is_refused(at):
         reader.answer(bytes(answer))
 
 
-def test_nothing_is_valid_twice_or_elsewhere():
+def test_replayed_or_misplaced_requests_and_answers_are_refused():
     reader, server = ends()
     first = reader.ask(3, ["p0.0.0.1", "p0.0.1.1"], 0, 9)
     second = reader.ask(3, ["p0.0.2.1"], 0, 9)
@@ -124,7 +124,7 @@ def test_nothing_is_valid_twice_or_elsewhere():
     "how",
     [{"job": "sums"}, {"key": KEYS["sums"]}, {"job": "nobody", "key": bytes(32)}, {"bindings": (b"m" * 32, b"s" * 32)}],
 )
-def test_who_does_not_hold_the_key_of_the_job_gets_nothing(how):
+def test_a_peer_without_the_job_key_gets_nothing(how):
     reader, server = ends(**how)
     with pytest.raises(AuthenticationError, match="not authenticated"):
         list(server.feed(reader.ask(3, ["p0.0.0.1"], 0, 9)))
@@ -140,7 +140,7 @@ def test_a_request_has_room_for_as_many_names_as_a_reader_puts_in():
             reader.ask(3, wrong, 0, 9)
 
 
-def test_a_stranger_is_refused_before_much_of_it_is_kept():
+def test_an_unauthenticated_peer_is_refused_before_much_is_buffered():
     for sent in (b"GET / HTTP/1.1\r\n", b"mrcwire\x01", b"mrcdata\x01", b"\x16\x03"):
         with pytest.raises(ProtocolError, match="does not use this version"):
             list(ServerEnd(b"s" * 32, KEYS.get).feed(sent))

@@ -20,18 +20,18 @@ def test_a_frame_is_a_length_and_the_payload():
 
 
 @each("cut", range(len(STREAM) + 1))
-def test_a_stream_that_arrives_in_two_pieces(cut):
+def test_a_stream_that_arrives_in_two_pieces_is_decoded(cut):
     decoder = FrameDecoder()
     assert [*decoder.feed(STREAM[:cut]), *decoder.feed(STREAM[cut:])] == PAYLOADS
 
 
-def test_a_stream_that_arrives_byte_by_byte():
+def test_a_stream_that_arrives_byte_by_byte_is_decoded():
     decoder = FrameDecoder()
     assert [payload for byte in STREAM for payload in decoder.feed(bytes([byte]))] == PAYLOADS
 
 
 @given(payloads=st.lists(st.binary(max_size=40), max_size=6), sizes=st.lists(st.integers(1, 30), min_size=1))
-def test_any_payloads_in_any_pieces(payloads, sizes):
+def test_any_payloads_are_decoded_from_any_pieces(payloads, sizes):
     stream = b"".join(map(encode_frame, payloads))
     decoder = FrameDecoder()
     received = []
@@ -65,7 +65,7 @@ def test_a_payload_above_the_limit_is_not_sent():
         encode_frame(b"x" * 11, 10)
 
 
-def test_a_decoder_with_a_smaller_limit_holds_it():
+def test_a_decoder_enforces_a_smaller_limit():
     decoder = FrameDecoder(10)
     assert list(decoder.feed(encode_frame(b"x" * 10))) == [b"x" * 10]
     with pytest.raises(ProtocolError, match="11 bytes is too large: the limit is 10"):
@@ -79,7 +79,7 @@ def test_a_stream_that_was_refused_stays_refused():
             list(decoder.feed(data))
 
 
-def test_the_rest_goes_to_a_reader_with_other_rules():
+def test_remaining_bytes_can_be_passed_to_a_reader_with_other_rules():
     decoder = FrameDecoder(10)
     assert next(decoder.feed(encode_frame(b"last") + b"something else")) == b"last"
     assert decoder.take_rest() == b"something else"

@@ -61,7 +61,7 @@ PROOF = encode_proof(Proof(b"m" * 32))
 REFUSAL = encode_refusal(Refusal(Reason.ROLE, SPOKEN))
 
 
-def test_the_longest_hello_is_the_largest_frame_of_a_stranger():
+def test_the_longest_hello_is_the_largest_frame_before_authentication():
     assert len(encode_hello(Hello(Role.WORKER, "w" * 64, SPOKEN, b"n" * 32))) == HANDSHAKE_FRAME_MAX
 
 
@@ -87,7 +87,7 @@ def test_the_longest_hello_is_the_largest_frame_of_a_stranger():
         REFUSAL[:2] + b"\x02\x00\x01\xff",
     ],
 )
-def test_what_is_none_of_the_three_is_refused(payload):
+def test_a_payload_that_is_no_hello_proof_or_refusal_is_refused(payload):
     with pytest.raises(ProtocolError):
         decode_greeting(payload)
 
@@ -98,7 +98,7 @@ def test_random_bytes_are_a_greeting_or_a_protocol_error(payload):
         assert decode_greeting(payload) is not None
 
 
-def test_a_proof_is_the_hmac_that_the_page_says():
+def test_a_proof_is_the_documented_hmac():
     ours = HELLO
     theirs = encode_hello(Hello(Role.COORDINATOR, "c", SPOKEN, b"k" * 32))
     key = hmac.new(MAGIC, b"the token", hashlib.sha256).digest()
@@ -128,7 +128,7 @@ def test_tokens_that_hmac_would_take_for_one_have_different_keys():
 
 
 @given(versions, versions)
-def test_agreement_is_the_same_from_both_sides_and_spoken_by_both(ours, theirs):
+def test_version_negotiation_is_symmetric_and_picks_a_common_version(ours, theirs):
     agreed = ours.agree(theirs)
     assert agreed == theirs.agree(ours)
     if agreed is None:

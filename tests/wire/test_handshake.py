@@ -74,7 +74,7 @@ def converse(worker, coordinator):
     return steps[worker], steps[coordinator]
 
 
-def test_two_sides_with_the_same_token_know_each_other():
+def test_two_sides_with_the_same_token_authenticate_each_other():
     worker, coordinator = converse(a_side(Role.WORKER), a_side(Role.COORDINATOR))
     assert [step.state for step in worker] == [State.GREETED, State.PROVED, State.AUTHENTICATED]
     assert [step.state for step in coordinator] == [State.ACCEPTED, State.CHALLENGED, State.AUTHENTICATED]
@@ -115,7 +115,7 @@ def test_a_coordinator_with_one_token_takes_no_driver():
     assert driver[-1].state is coordinator[-1].state is State.REFUSED
 
 
-def test_what_is_said_is_what_the_page_says():
+def test_the_handshake_bytes_match_the_documentation():
     worker, coordinator = converse(a_side(Role.WORKER), a_side(Role.COORDINATOR))
     sent = [worker[0].send, coordinator[1].send, worker[1].send, coordinator[2].send]
     page = PAGE.read_text(encoding="utf-8")
@@ -124,7 +124,7 @@ def test_what_is_said_is_what_the_page_says():
     assert len(b"".join(sent)) < 300
 
 
-def test_the_table_of_the_page_is_the_table():
+def test_the_documented_transition_table_matches_the_code():
     rows = re.findall(r"^\| ([A-Z]+) \| ([A-Z_]+) \| ([A-Z]+) \| ([A-Z_]+) \|$", PAGE.read_text(encoding="utf-8"), re.M)
     shown = {(State[a], Event[b]): (State[c], Action[d]) for a, b, c, d in rows}
     default = (State.REFUSED, Action.CLOSE)
@@ -179,7 +179,7 @@ def cause(machine, role, event):
 
 @each("event", Event)
 @each("state", State)
-def test_truth_table(state, event):
+def test_each_state_and_event_follows_the_transition_table(state, event):
     machine, role = reach(state)
     error = machine.handle_time(0).error
     step = cause(machine, role, event)
@@ -195,7 +195,7 @@ def test_truth_table(state, event):
         assert step.error is error
 
 
-def test_the_table_has_every_state_and_event_and_its_ends_are_ends():
+def test_the_table_covers_every_state_and_event_and_final_states_are_final():
     assert TRANSITIONS.keys() == {(state, event) for state in State for event in Event}
     for (state, _), (after, action) in TRANSITIONS.items():
         assert (action is Action.IGNORE) == (state in FINAL)
@@ -203,7 +203,7 @@ def test_the_table_has_every_state_and_event_and_its_ends_are_ends():
         assert (after is State.REFUSED) == (action in (Action.CLOSE, Action.SEND_REFUSAL)) or state in FINAL
 
 
-def test_authentication_has_one_door_on_each_side():
+def test_each_side_has_one_transition_into_the_authenticated_state():
     doors = {key for key, (after, _) in TRANSITIONS.items() if after is State.AUTHENTICATED and key[0] is not after}
     assert doors == {(State.PROVED, Event.PROOF_HELD), (State.CHALLENGED, Event.PROOF_HELD)}
 
@@ -212,7 +212,7 @@ def test_authentication_has_one_door_on_each_side():
 
 
 @each("size", [1, 2, 3, 7, 8, 9, 12, 13, 60])
-def test_pieces_of_any_size(size):
+def test_the_handshake_accepts_pieces_of_any_size(size):
     worker = a_side(Role.WORKER)
     coordinator = a_side(Role.COORDINATOR)
     queues = {worker: b"", coordinator: worker.handle_start(0).send}
@@ -224,7 +224,7 @@ def test_pieces_of_any_size(size):
     assert worker.state is coordinator.state is State.AUTHENTICATED
 
 
-def test_what_follows_the_proof_belongs_to_the_messages():
+def test_bytes_after_the_proof_belong_to_the_messages():
     worker = a_side(Role.WORKER)
     coordinator = a_side(Role.COORDINATOR)
     hello = coordinator.handle_bytes(worker.handle_start(0).send, 0).send
@@ -236,7 +236,7 @@ def test_what_follows_the_proof_belongs_to_the_messages():
     assert worker.handle_bytes(b"second", DEADLINE_NS + 1).rest == b"second", "the deadline is over for good"
 
 
-def test_all_at_once_from_one_who_knows_the_nonce():
+def test_a_hello_and_a_valid_proof_may_arrive_together():
     """Nothing is wrong with a peer that is quick, as long as its proof holds."""
     step = a_side(Role.COORDINATOR).handle_bytes(
         MAGIC + encode_frame(hello_of(Role.WORKER)) + encode_frame(good_proof(Role.WORKER)) + b"rest", 0
@@ -311,7 +311,7 @@ def test_another_protocol_is_named_at_its_first_bytes():
     assert step.send == b"", "to a stranger we say nothing"
 
 
-def test_two_diallers_that_meet():
+def test_two_diallers_refuse_each_other():
     first = a_side(Role.WORKER)
     second = a_side(Role.DRIVER)
     hellos = first.handle_start(0).send, second.handle_start(0).send
@@ -320,7 +320,7 @@ def test_two_diallers_that_meet():
         assert str(error).startswith(f"the peer is a {title}, which is the wrong role")
 
 
-def test_a_reason_that_only_a_newer_release_knows():
+def test_an_unknown_refusal_reason_is_reported_by_its_number():
     worker = a_side(Role.WORKER)
     worker.handle_start(0)
     step = worker.handle_bytes(MAGIC + encode_frame(encode_refusal(Refusal(77, SPOKEN))), 0)
@@ -365,7 +365,7 @@ times = st.lists(st.integers(0, DEADLINE_NS + 100))
 
 
 @given(role=st.sampled_from(Role), start=st.booleans(), pieces=pieces, end=st.integers(0, 12), times=times)
-def test_any_events_in_any_order_give_steps(role, start, pieces, end, times):
+def test_the_handshake_handles_any_events_in_any_order(role, start, pieces, end, times):
     machine = a_side(role)
     steps = [machine.handle_start(0)] if start else []
     for number, piece in enumerate(pieces):
@@ -382,7 +382,7 @@ def test_any_events_in_any_order_give_steps(role, start, pieces, end, times):
 
 
 @given(role=st.sampled_from(Role), data=st.binary(max_size=300))
-def test_random_bytes_behind_the_magic_authenticate_nobody(role, data):
+def test_random_bytes_after_the_magic_never_authenticate_a_peer(role, data):
     machine = a_side(role)
     machine.handle_start(0)
     assert machine.handle_bytes(MAGIC + data, 0).state is not State.AUTHENTICATED

@@ -73,7 +73,7 @@ POSITIONS = [
 
 
 @each("mask", [0x01, 0x80, 0xFF])
-def test_every_flipped_byte_is_found_by_the_side_that_hears_it(mask):
+def test_every_flipped_byte_is_detected_by_the_receiver(mask):
     for who, number, position in POSITIONS:
 
         def change(speaker, turn, word, who=who, number=number, position=position):
@@ -87,7 +87,7 @@ def test_every_flipped_byte_is_found_by_the_side_that_hears_it(mask):
         assert isinstance(end.error, AuthenticationError | ProtocolError)
 
 
-def test_every_prefix_of_what_a_side_says_authenticates_nobody():
+def test_a_truncated_handshake_never_authenticates_a_peer():
     for who, words in zip(("worker", "coordinator"), listen(), strict=True):
         said = b"".join(words)
         for size in range(len(said)):
@@ -100,7 +100,7 @@ def test_every_prefix_of_what_a_side_says_authenticates_nobody():
             assert "closed the connection" in str(end.error)
 
 
-def test_a_worker_that_is_played_back_later_is_refused():
+def test_a_replayed_worker_handshake_is_refused():
     (hello, proof), _ = listen()
     victim = coordinator(nonce=b"d")
     victim.handle_bytes(hello, 0)
@@ -109,7 +109,7 @@ def test_a_worker_that_is_played_back_later_is_refused():
     assert "has a different token" in str(step.error)
 
 
-def test_a_coordinator_that_is_played_back_later_is_refused():
+def test_a_replayed_coordinator_handshake_is_refused():
     _, (challenge, answer) = listen()
     victim = worker(nonce=b"v")
     victim.handle_start(0)
@@ -117,7 +117,7 @@ def test_a_coordinator_that_is_played_back_later_is_refused():
     assert isinstance(victim.handle_bytes(answer, 0).error, AuthenticationError)
 
 
-def test_own_words_sent_back_are_refused():
+def test_reflected_messages_are_refused():
     for victim in (worker(), coordinator()):
         other = worker() if victim.state is State.CONNECTED else coordinator()
         victim.handle_start(0)
@@ -158,7 +158,7 @@ def test_a_proof_of_one_session_does_not_serve_in_one_that_runs_beside_it():
     assert first.handle_bytes(proof, 0).state is State.AUTHENTICATED
 
 
-def test_who_sits_between_two_tls_connections_can_pass_on_words_but_no_proof():
+def test_a_man_in_the_middle_of_two_tls_connections_cannot_relay_a_proof():
     """The dialler sees the certificate of the one in between, and the coordinator knows its own."""
     ours, theirs, told, refused = relay(lambda speaker, turn, word: word, worker(binding=b"x" * 32), coordinator())
     assert ours.state is theirs.state is State.REFUSED
@@ -166,7 +166,7 @@ def test_who_sits_between_two_tls_connections_can_pass_on_words_but_no_proof():
     assert "refused our token" in str(told.error)
 
 
-def test_a_coordinator_gives_nobody_a_proof_to_try_tokens_against():
+def test_a_coordinator_reveals_no_proof_for_offline_token_guessing():
     victim = coordinator()
     challenge = victim.handle_bytes(worker(token=b"sixteen wrong bytes").handle_start(0).send, 0).send
     step = victim.handle_bytes(encode_frame(encode_proof(prove(key_of(b"guess"), Role.WORKER, b"", b""))), 0)
@@ -175,7 +175,7 @@ def test_a_coordinator_gives_nobody_a_proof_to_try_tokens_against():
     assert [type(decode_greeting(word)).__name__ for word in said] == ["Hello", "Refusal"]
 
 
-def test_a_wrong_token_is_said_on_both_sides():
+def test_a_wrong_token_is_reported_on_both_sides():
     ours = worker(token=b"another token of 16")
     theirs = coordinator()
     word = theirs.handle_bytes(ours.handle_start(0).send, 0).send
@@ -193,7 +193,7 @@ def test_a_token_that_is_almost_right_is_wrong(token):
         listen(ours=worker(token=token))
 
 
-def test_the_token_is_in_no_word_no_error_and_no_repr():
+def test_the_token_appears_in_no_message_error_or_repr():
     sides = worker(), coordinator(token=TOKEN + b"!")
     ours, theirs, *ends = relay(lambda speaker, turn, word: word, *sides)
     heard = b"".join(b"".join(words) for words in listen())
@@ -202,7 +202,7 @@ def test_the_token_is_in_no_word_no_error_and_no_repr():
     assert TOKEN.decode() not in shown
 
 
-def test_nobody_between_the_two_talks_them_down_to_an_older_version():
+def test_a_man_in_the_middle_cannot_downgrade_the_version():
     spoken = Versions(Version(1, 0), Version(2, 0))
     older = Versions(Version(1, 0), Version(1, 0))
 
@@ -259,7 +259,7 @@ def test_a_large_frame_is_refused_by_its_length(length):
     assert str(length) in str(step.error)
 
 
-def test_of_what_a_stranger_sends_less_than_a_frame_is_kept():
+def test_less_than_a_frame_is_buffered_for_an_unauthenticated_peer():
     hearer = coordinator()
     most = 0
     for byte in MAGIC + HANDSHAKE_FRAME_MAX.to_bytes(4, "little") + b"\x01" * HANDSHAKE_FRAME_MAX * 2:

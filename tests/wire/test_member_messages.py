@@ -26,7 +26,7 @@ def meet(keys, bindings=(bytes(32), bytes(32))):
     return speaker, listener, speaker.handle_bytes(listener.answer(told, 0, Kind.HEARD), 2)
 
 
-def test_what_is_said_arrives_once_and_in_order():
+def test_messages_arrive_once_and_in_order():
     speaker, listener, step = meet({NAME: KEY})
     assert (step.error, step.peer.identity) == (None, "member")
     said = speaker.tell(b"one") + speaker.tell(b"two" * 1000)
@@ -48,7 +48,7 @@ def test_members_with_and_without_stamps_understand_each_other():
 
 
 @each("keys", [{}, {NAME: b"k" * 32}, {name_of(key_of_members(b"secret", b"mrcore-join-b")): KEY}])
-def test_a_listener_refuses_who_has_another_key(keys):
+def test_a_listener_refuses_a_peer_with_another_key(keys):
     with pytest.raises(AuthenticationError, match="not authenticated"):
         meet(keys)
 
@@ -67,7 +67,7 @@ def test_a_listener_has_to_prove_itself_too():
     assert speaker.handle_time(DEADLINE_NS - 1).error is None
 
 
-def test_no_reader_takes_this_answer_for_one_about_a_file():
+def test_a_file_reader_refuses_a_member_acknowledgement():
     reader = ReaderEnd("means", KEY, b"r" * 32)
     server = ServerEnd(b"s" * 32, {"means": KEY}.get)
     list(server.feed(reader.greeting))

@@ -11,7 +11,7 @@ from mrcore.wire.stamped_frames import StampedFrames
 MS = 1_000_000
 
 
-def test_what_follows_from_a_message_has_a_larger_stamp_although_the_clock_is_behind():
+def test_an_event_after_a_message_has_a_larger_stamp_even_if_the_clock_lags():
     asks = ProcessClock(lambda: 5_300 * MS)
     answers = ProcessClock(lambda: 5_000 * MS)
     ask = StampedFrames(asks).encode(b"question")
@@ -32,6 +32,6 @@ def test_a_frame_without_a_stamp_is_refused():
         list(StampedFrames(ProcessClock()).feed(encode_frame(bytes(7))))
 
 
-def test_a_driver_can_be_told_of_any_stamp():
+def test_a_message_to_a_driver_can_carry_the_largest_stamp():
     said = WorkerSaid("w", b"", (1 << 64) - 1)
     assert TO_DRIVER.decode(TO_DRIVER.encode(said)) == said

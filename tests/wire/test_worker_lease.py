@@ -34,7 +34,7 @@ def test_the_lease_counts_from_when_the_last_answered_message_was_sent(lease):
     assert lease.ends_ns < 18 * S, "an answer to another generation"
 
 
-def test_an_end_is_kept_until_a_later_heartbeat_is_answered(lease):
+def test_a_completion_report_is_kept_until_a_later_heartbeat_is_answered(lease):
     lease.beat(6 * S)
     lease.keep(end())
     lease.beat(7 * S)
@@ -44,7 +44,7 @@ def test_an_end_is_kept_until_a_later_heartbeat_is_answered(lease):
     assert lease.unheard() == []
 
 
-def test_ends_that_may_not_have_been_heard_are_said_again_under_the_new_generation(lease):
+def test_unacknowledged_completion_reports_are_resent_under_the_new_generation(lease):
     lease.beat(6 * S)
     other = ID._replace(task=1)
     lease.keep(end())
@@ -58,7 +58,7 @@ def test_ends_that_may_not_have_been_heard_are_said_again_under_the_new_generati
     assert lease.unheard() == []
 
 
-def test_a_lease_that_is_given_up_is_over_whatever_is_heard(lease):
+def test_an_abandoned_lease_is_not_revived_by_later_messages(lease):
     lease.beat(6 * S)
     lease.keep(end())
     lease.give_up()

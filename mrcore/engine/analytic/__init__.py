@@ -6,7 +6,7 @@ which gives exactly the same result and lets the map tasks use a combiner.
 
 Start with ``steps``, which describes both as plain data. ``python_values`` encodes Python-only values for the kernels
 in :mod:`mrcore.kernels.analytic`. :mod:`mrcore.stages.analytic.tasks` describes the phases of execution, and
-``tests/sharing/over_reference.py`` defines the expected results.
+``tests/support/over_reference.py`` defines the expected results.
 
 Design decisions:
 

@@ -1,6 +1,6 @@
 """The optimizer: rewrites a logical plan with rules that may change how it is computed, but never its result.
 
-Each rule is a function from plan to plan. The reference interpreter in ``tests/sharing/plan_reference.py`` must give
+Each rule is a function from plan to plan. The reference interpreter in ``tests/support/plan_reference.py`` must give
 the same result before and after it. :mod:`mrcore.plan.physical` then lowers the rewritten plan to stages.
 
 Start with :func:`prepare`, which applies the rules in order. The modules, by topic:

@@ -28,7 +28,7 @@ from mrcore.plan.options import ClusterPlace, EnginePlace, check_options
         ("--executor ray -o out --detach", "--detach requires --executor cluster"),
     ],
 )
-def test_what_does_not_fit_together_is_refused(monkeypatch, line, said):
+def test_conflicting_cluster_options_are_refused(monkeypatch, line, said):
     monkeypatch.delenv("MRCORE_COORDINATOR", raising=False)
     with pytest.raises(UsageError, match=said):
         options_of(parse(["wordcount", "x", *line.split()]))
@@ -56,7 +56,7 @@ def test_other_engines_have_addresses_of_their_own(monkeypatch):
     assert options_of(parse(line)).cluster == EnginePlace("dask", "tcp://h:8")
 
 
-def test_copies_of_intermediate_files_are_a_matter_of_the_job():
+def test_replicas_is_a_validated_job_option():
     line = ["wordcount", "x", "--executor", "cluster", "--coordinator", "h"]
     assert options_of(parse([*line, "--replicas", "2"])).cluster == ClusterPlace("h", replicas=2)
     options = options_of(parse([*line, "--replicas", "4", "--hedge", "off"]))
@@ -65,7 +65,7 @@ def test_copies_of_intermediate_files_are_a_matter_of_the_job():
         check_options(options)
 
 
-def test_checks_of_results_are_a_matter_of_the_job():
+def test_verify_tasks_is_a_validated_job_option():
     line = ["wordcount", "x", "--executor", "cluster", "--coordinator", "h", "--verify-tasks"]
     options = options_of(parse([*line, "2"]))
     assert options.cluster == ClusterPlace("h", verify_tasks=2) == options_of_python(options.cluster)

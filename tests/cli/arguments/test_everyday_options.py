@@ -69,14 +69,14 @@ def test_errors_speak_of_options(shell, words, status, said):
     assert shell.run(verb, shell.write("x.csv", SALES), *options).failed(status, said)
 
 
-def test_distinct_values(shell, lines):
+def test_distinct_prints_the_values_on_request(shell, lines):
     assert shell.run("distinct", "--values", stdin_bytes=b"b \xff a\\ b\n").out == b"a\\\nb\n\xff\n"
     assert shell.run("distinct", "--values", "--of", "lines", stdin_bytes=b"b\t1\n\nb\t1\n").out == b"\nb\t1\n"
     lines("distinct", "--values", "--of", "lines", "--field", "country", "-o", "found.csv")
     assert (shell.folder / "found.csv").read_bytes() == b"country\nDE\nFR\nUK\n"
 
 
-def test_head_tells_of_skipped_rows(shell):
+def test_head_reports_skipped_rows(shell):
     done = shell.run("head", "--skip-bad", "1", "--type", "a=int", shell.write("x.csv", b"a\n1\nx\n2\n"))
     assert (done.out, done.err) == (b"a\n1\n2\n", b"mrcore: note: 1 malformed row was skipped\n")
 

@@ -60,7 +60,7 @@ def shell(shell):
         (f"doctor --table t {TOPIC}", "--table applies only to a database"),
     ],
 )
-def test_what_does_not_fit_is_refused(shell, command, said):
+def test_invalid_uses_of_server_urls_are_refused(shell, command, said):
     assert shell.run(*shlex.split(command)).failed(2, said)
 
 

@@ -34,7 +34,7 @@ def test_a_command_waits_for_workers(cluster, shell):
         assert waiting.communicate()[0] == b"2 workers are ready\n"
 
 
-def test_a_program_waits_for_workers_and_hears_of_refused_ones(cluster):
+def test_a_program_waits_for_workers_and_is_notified_of_refused_ones(cluster):
     executor = mr.Cluster(cluster.place[1], cluster.place[3])
     cluster.workers.append(cluster.start_worker(0))
     cluster.workers.append(cluster.start_worker(1, f"127.0.0.1:{reserved_port()}"))

@@ -12,7 +12,7 @@ from mrcore.storage.filesystem.files import write_error
 
 
 @pytest.mark.parametrize("moment", ["at the start", "later"])
-def test_a_full_disk_is_met_with_an_option_that_a_coordinator_has(tmp_path, monkeypatch, capfd, moment):
+def test_a_full_disk_error_suggests_a_valid_coordinator_option(tmp_path, monkeypatch, capfd, moment):
     full = write_error(b"state/journal", OSError(errno.ENOSPC, "No space left on device"))
 
     def start(options):

@@ -29,7 +29,7 @@ def test_new_tokens_are_shown_by_kind_and_replaced_only_if_that_is_asked(token, 
     assert join in (tmp_path / "config/mrcore/token").read_bytes().splitlines()
 
 
-def test_what_a_worker_was_given_is_a_file_for_it(token, shell, tmp_path):
+def test_a_printed_join_token_works_as_a_token_file(token, shell, tmp_path):
     token("new", "--token-file", "tokens")
     (shell.folder / "given").write_bytes(token("show", "--join", "--token-file", "tokens").out)
     (shell.folder / "given").chmod(0o600)

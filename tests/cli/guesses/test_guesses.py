@@ -203,7 +203,7 @@ def test_each_other_name_of_an_option_is_replaced(verbs, flags, replacement):
         ("jobs kill 1", "did you mean 'cancel'"),
     ],
 )
-def test_other_spellings_of_values(shell, line, said):
+def test_foreign_spellings_of_option_values_get_advice(shell, line, said):
     done = shell.run(*line.split())
     assert done.status == 2 and said in done.err.decode()
 

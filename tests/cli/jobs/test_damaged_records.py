@@ -138,7 +138,7 @@ def some_of(all_of_them: Iterator[object], count: int = 150) -> list[object]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["job.json", "status.json"])
-def test_documents_with_values_of_every_type_and_size(jobs, capsys, name):
+def test_commands_survive_arbitrary_values_in_job_documents(jobs, capsys, name):
     path = jobs / name
     sound = json.loads(path.read_bytes())
     for variant in some_of(variants(sound)):
@@ -147,7 +147,7 @@ def test_documents_with_values_of_every_type_and_size(jobs, capsys, name):
 
 
 @pytest.mark.slow
-def test_events_with_values_of_every_type_and_size(jobs, capsys):
+def test_commands_survive_arbitrary_values_in_job_events(jobs, capsys):
     path = jobs / "events.jsonl"
     lines = path.read_bytes().splitlines()
     for index, line in enumerate(lines):
@@ -159,7 +159,7 @@ def test_events_with_values_of_every_type_and_size(jobs, capsys):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", ["job.json", "status.json", "events.jsonl"])
-def test_bytes_that_are_damaged(jobs, capsys, name):
+def test_commands_survive_corrupt_bytes_in_job_records(jobs, capsys, name):
     path = jobs / name
     sound = path.read_bytes()
     for damaged in flips(sound):
@@ -188,7 +188,7 @@ def _loop(path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["job.json", "status.json", "events.jsonl", "lock", "logs/w0.log"])
-def test_something_else_in_a_file_s_place(jobs, capsys, name):
+def test_commands_survive_a_record_that_is_not_a_regular_file(jobs, capsys, name):
     path = jobs / name
     for make in (_folder, _pipe, _link, _loop):
         path.unlink(missing_ok=True)
@@ -199,7 +199,7 @@ def test_something_else_in_a_file_s_place(jobs, capsys, name):
             path.rmdir()
 
 
-def test_what_may_not_be_read(jobs, capsys, monkeypatch):
+def test_an_unreadable_record_is_reported_as_damaged(jobs, capsys, monkeypatch):
     """As of another user, or of a disk that fails."""
     real = os.open
 
@@ -212,7 +212,7 @@ def test_what_may_not_be_read(jobs, capsys, monkeypatch):
     assert "damaged: status.json: Permission denied" in every_command_goes_on(jobs, capsys, "all")
 
 
-def test_logs_say_what_of_them_cannot_be_read(jobs, capsys):
+def test_logs_reports_an_unreadable_worker_log(jobs, capsys):
     (jobs / "logs" / "w0.log").unlink()
     (jobs / "logs" / "w0.log").mkdir()
     assert run_logs(Namespace(job=jobs.name, task=None, failed=False), set()) == 0

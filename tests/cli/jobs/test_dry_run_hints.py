@@ -15,7 +15,7 @@ GROUPS = "aggregate", "--by", "k", "--agg", "sum:n", "in.csv", "-j", "4", "--dry
         (("-o", "s3://bucket/parts/"), None),
     ],
 )
-def test_hints(shell, words, hint):
+def test_a_dry_run_prints_a_hint_only_where_it_applies(shell, words, hint):
     if "parquet" in words:
         pytest.importorskip("pyarrow")
     shell.write("in.csv", b"k,n\na,1\n")

@@ -52,25 +52,25 @@ def long(monkeypatch, tmp_path):
         ("run -j 0 -o out counting_job.py x", "out: 2 records, 10 bytes"),
     ],
 )
-def test_it_says_where_and_how_much(long, capfd, args, said):
+def test_the_closing_line_names_the_output_and_its_size(long, capfd, args, said):
     assert run(*args.split(" ")) == 0
     err = capfd.readouterr().err
     assert re.fullmatch(rf"mrcore: {re.escape(said)}, in \d+\.\d s\n", err)
 
 
 @pytest.mark.parametrize("args", ["wordcount x", "wordcount -q -o out x", "wordcount --dry-run -o out x"])
-def test_it_says_nothing_without_an_output_or_when_it_is_to_be_quiet(long, capfd, args):
+def test_the_closing_line_is_omitted_without_an_output_or_when_quiet(long, capfd, args):
     assert run(*args.split()) == 0
     assert capfd.readouterr().err == ""
 
 
-def test_a_short_job_has_none(long, capfd, monkeypatch):
+def test_a_short_job_prints_no_closing_line(long, capfd, monkeypatch):
     monkeypatch.setattr(foreground, "LONG_S", 60)
     assert run("wordcount", "-o", "out", "x") == 0
     assert capfd.readouterr().err == ""
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(2.04, "2.0 s"), (60, "1 min 00 s"), (7265, "121 min 05 s")])
-def test_the_time(seconds, text):
+def test_the_closing_line_formats_the_elapsed_time(seconds, text):
     line = foreground.closing_line("o", {"records_out": 1_234_567, "bytes_out": 0}, seconds)
     assert line == f"mrcore: o: 1,234,567 records, 0 bytes, in {text}"

@@ -315,7 +315,7 @@ class TestCancel:
 
 
 @pytest.mark.parametrize("args", [("show", "x"), ("logs", "x"), ("cancel", "x"), ("show", ""), ("show",), ("x",)])
-def test_a_job_that_there_is_not_is_one_line_and_status_2(shell, failed, args):
+def test_an_unknown_job_gives_a_one_line_error_and_status_2(shell, failed, args):
     assert shell.run("jobs", *args).failed(2)
 
 
@@ -324,16 +324,16 @@ def test_closed_standard_output_is_an_error(shell, failed):
         assert shell.sh(f"mrcore jobs {action} >&-").failed(4, "standard output: it is closed")
 
 
-def test_durations_are_said_as_people_do():
+def test_durations_are_printed_in_human_readable_form():
     said = {0: "0.0 s", 59.94: "59.9 s", 60: "1 min 00 s", 245: "4 min 05 s", 7380: "2 h 03 min"}
     assert {seconds: clock(seconds) for seconds in said} == said
 
 
-def test_columns_of_numbers_stand_to_the_right():
+def test_numeric_columns_are_right_aligned():
     assert table(["a", "n"], [["xx", "1"], ["y", "1,000"]]) == ["a       n", "xx      1", "y   1,000"]
 
 
-def test_a_short_job_is_known_by_its_command_and_was_done_to_its_end(state, shell):
+def test_a_short_job_records_its_command_and_its_completion(state, shell):
     shell.write("job.py", b"import mrcore as mr\ndef main(inputs):\n    return mr.read_text(inputs).map(len).count()\n")
     shell.write("in", b"a b\n")
     command = "run", "job.py:main", "in", "-j", "2", "-o", "out"

@@ -64,7 +64,7 @@ def folder(shell):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("name", "workers"), thinned(["Count", "made", "chained", "counted"], ["0", "1"], rest="slow"))
-def test_a_class_or_a_function_that_makes_a_job_or_a_dataset(folder, name, workers):
+def test_run_accepts_a_class_or_a_function_that_returns_a_job_or_dataset(folder, name, workers):
     folder.write("in", b"one two a\none three four\n")
     done = folder.run("run", f"jobs.py:{name}", "in", "-j", workers, "--", "3")
     assert (done.status, done.err) == (0, b"loaded\n")
@@ -127,7 +127,7 @@ def test_json_says_what_was_done_and_where_it_is(folder, workers):
     assert done.status == 2
 
 
-def test_verbose_says_records_and_seconds(folder):
+def test_verbose_prints_records_and_seconds(folder):
     done = folder.run("run", "jobs.py:Count", "in", "-j", "0", "-v")
     assert b"mrcore: 2 records, 5 lines; 25 bytes in " in done.err
 
@@ -141,7 +141,7 @@ def test_verify_finds_what_is_not_associative(folder):
     assert b"associative" in done.err
 
 
-def test_one_sorted_file_or_parts(folder):
+def test_a_single_file_has_the_sorted_lines_of_all_parts(folder):
     assert folder.run("run", "jobs.py:Count", "in", "-o", "parts", "-R", "3", "--", "3").status == 0
     assert folder.run("run", "jobs.py:Count", "in", "-o", "one", "--single", "-R", "3", "--", "3").status == 0
     parts = [(folder.folder / "parts" / f"part-{p:05d}").read_bytes() for p in range(3)]

@@ -54,7 +54,7 @@ def test_a_job_has_a_track_a_worker_and_an_event_an_attempt(shell, record):
     assert sorted(instants) == ["log: of nobody", "log: so \\udcff far", "w0 ended: killed"]
 
 
-def test_what_has_a_stamp_says_where_it_is_in_the_logs_of_machines(shell):
+def test_trace_events_carry_their_log_timestamps(shell):
     """A record of version 1 has none, as that of the other tests."""
     record = JobRecord.begin({})
     stamp = 1_772_000_000_123 << 16
@@ -86,7 +86,7 @@ def test_a_job_that_runs_has_a_trace_too(shell, record):
     assert [event["name"] for event in events if event["ph"] == "X"] == ["map 0", "map 1", "map 2", "map"]
 
 
-def test_a_job_of_which_nothing_is_left_has_an_empty_one(shell, state, tmp_path):
+def test_a_job_without_records_has_an_empty_trace(shell, state, tmp_path):
     (tmp_path / "state/mrcore/jobs/20200101-000000-000000").mkdir(parents=True)
     done = shell.run("trace", "last")
     assert done.status == 0

@@ -24,7 +24,7 @@ class Terminal:
         ({}, False),
     ],
 )
-def test_on_a_terminal(monkeypatch, variables, is_coloured):
+def test_colour_on_a_terminal_follows_the_environment(monkeypatch, variables, is_coloured):
     monkeypatch.setattr(sys, "stdout", Terminal())
     for name in ("TERM", "NO_COLOR"):
         monkeypatch.delenv(name, raising=False)
@@ -38,7 +38,7 @@ def test_on_a_terminal(monkeypatch, variables, is_coloured):
 
 
 @pytest.mark.parametrize("out", [None, io.StringIO()])
-def test_elsewhere_there_is_none(monkeypatch, out):
+def test_output_is_not_coloured_outside_a_terminal(monkeypatch, out):
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.delenv("NO_COLOR", raising=False)
     monkeypatch.setattr(sys, "stdout", out)

@@ -26,7 +26,7 @@ def printed(capsys):
 
 
 @pytest.mark.parametrize("verb", [["top", "99"], ["wordcount", "--top", "99"], ["ngrams", "-n", "1", "--top", "99"]])
-def test_every_word_can_be_had_again(tmp_path, capsys, verb):
+def test_every_word_round_trips_through_json_output(tmp_path, capsys, verb):
     (tmp_path / "in").write_bytes(b"\n".join(WORDS))
     assert main([*verb, "--json", str(tmp_path / "in")]) == 0
     found = printed(capsys)["result"]
@@ -35,7 +35,7 @@ def test_every_word_can_be_had_again(tmp_path, capsys, verb):
 
 
 @pytest.mark.parametrize("verb", ["wordcount", "index", "run"])
-def test_paths_that_are_no_utf8(tmp_path, capsys, verb):
+def test_json_output_preserves_paths_that_are_not_utf8(tmp_path, capsys, verb):
     (tmp_path / "in").write_text("a\n")
     job = tmp_path / "job.py"
     job.write_text("import mrcore as mr\nclass J(mr.MapReduce):\n    def map(self, r, ctx): yield r, 1\n")

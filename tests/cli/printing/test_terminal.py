@@ -70,7 +70,7 @@ def test_head_prints_a_table(printed):
     assert printed("head") == b"k\nstring\n%s\n" % SHOWN
 
 
-def test_an_option_or_a_variable_lets_them_through(shell, printed):
+def test_an_option_or_a_variable_allows_raw_control_characters(shell, printed):
     assert printed("head --raw-control-chars") == printed("convert --raw-control-chars") == f"k\n{VALUE}\n".encode()
     shell.env["MRCORE_RAW_CONTROL_CHARS"] = "1"
     assert printed("convert") == f"k\n{VALUE}\n".encode()

@@ -91,7 +91,7 @@ def test_a_condition_means_what_it_does_in_sql(tables, text):
         ("day = date '2026-01-31'", "month(day) = 1"),
     ],
 )
-def test_other_spellings(tables, text, same):
+def test_alternative_spellings_of_a_condition_keep_the_same_rows(tables, text, same):
     assert kept(tables[0], text) == kept(tables[0], same) != []
 
 

@@ -39,7 +39,7 @@ ON = ("--left-on", "k", "--right-on", "id")
         rest="slow",
     ),
 )
-def test_each_way(shell, how, rows):
+def test_each_join_type_gives_the_expected_rows(shell, how, rows):
     assert how in HOWS == joins.HOWS
     done = shell.run("join", *ON, "--how", how, "l.csv", "r.jsonl")
     head = "k,v" if how in ("semi", "anti") else "k,v,v_right"
@@ -47,7 +47,7 @@ def test_each_way(shell, how, rows):
 
 
 @pytest.mark.slow
-def test_formats_types_and_places(shell):
+def test_join_accepts_mixed_formats_type_options_and_standard_input(shell):
     shell.write("c.csv", b"k,city\n01,x\n03,y\n")
     assert shell.run("convert", "--to", "parquet", "-o", "parquet", "l.csv").status == 0
     assert shell.run("join", *ON, "--to", "jsonl", "parquet", "r.jsonl", "--suffix", "2").out.splitlines() == [
@@ -74,5 +74,5 @@ def test_formats_types_and_places(shell):
         (("--on", "v", "l.csv", "r.jsonl"), "differ in type: 'v' is string, and 'v' is float"),
     ],
 )
-def test_what_makes_no_sense(shell, words, said):
+def test_invalid_join_arguments_are_refused(shell, words, said):
     assert shell.run("join", *words).failed(2, said)

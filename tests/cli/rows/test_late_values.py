@@ -29,7 +29,7 @@ def test_a_command_runs_again_and_leaves_one_job(shell, tmp_path):
     assert (listed.count(b"succeeded"), listed.count(b"failed")) == (1, 0)
 
 
-def test_a_late_key_in_a_query_and_in_csv_output(shell):
+def test_a_late_json_key_reaches_filters_and_csv_output(shell):
     shell.write("events.jsonl", events())
     assert shell.run("head", "--where", "coupon = 5", "events.jsonl").out == b"note,coupon\nlate,5\n"
     assert shell.run("convert", "-o", "events.csv", "events.jsonl").status == 0
@@ -65,12 +65,12 @@ def test_a_pipe_needs_the_option(shell):
     assert os.listdir(shell.tmp) == []
 
 
-def test_a_bad_row_in_a_pipe_that_is_still_being_read(shell):
+def test_a_bad_row_is_reported_while_its_pipe_is_still_being_read(shell):
     done = shell.run(*SUM, stdin_bytes=prices(b"unknown", after=40 * ROWS))
     assert done.failed(3, "'unknown'", f"row {ROWS + 1}")
 
 
-def test_union_by_name(shell):
+def test_union_by_name_merges_files_with_different_columns(shell):
     shell.write("a.csv", b"id,name\n1,ann\n")
     shell.write("b.csv", b"size,id\n2.5,2\n")
     assert shell.run("convert", "a.csv", "b.csv").failed(3, "different columns", "--union-by-name")

@@ -119,7 +119,7 @@ def test_each_row_is_equally_likely(tmp_path):
     assert sum((chosen[number] - 60) ** 2 / 60 for number in range(10)) < 27.9  # chi-squared at 0.001
 
 
-def test_fields_of_objects_and_odd_names(shell):
+def test_row_steps_accept_nested_fields_and_unusual_column_names(shell):
     shell.write("n.jsonl", b'{"*":1,"a,b":2,"user":{"name":"A"}}\n{"*":3,"a,b":4,"user":{"name":"B"}}\n')
     assert output(shell, "convert", "--select=a,b", "--select=*,user.name", "n.jsonl") == (
         b'"a,b",*,user.name\n2,1,A\n4,3,B\n'
@@ -129,7 +129,7 @@ def test_fields_of_objects_and_odd_names(shell):
     assert shell.run("convert", "--unique", "n.jsonl").failed(2, "or name a field of it, such as user.name")
 
 
-def test_unique_tells_of_keys_that_it_does_not_compare(shell):
+def test_unique_reports_keys_that_it_does_not_compare(shell):
     shell.write("late.jsonl", (b'{"a":"%s"}\n' % (b"x" * 1000)) * 1100 + b'{"a":"y","z":1}\n{"a":"y","z":2}\n')
     assert b"a JSON key was dropped" in shell.run("convert", "--unique", "late.jsonl").err
 
@@ -148,7 +148,7 @@ def test_unique_tells_of_keys_that_it_does_not_compare(shell):
         ("describe --percentiles 200", "write numbers from 0 to 100"),
     ],
 )
-def test_what_is_refused(shell, line, said):
+def test_invalid_row_step_options_are_refused(shell, line, said):
     assert shell.run(*line.split(), shell.write("a.csv", b"k,n\na,1\n")).failed(2, said)
 
 

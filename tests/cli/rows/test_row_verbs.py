@@ -13,7 +13,7 @@ def events(shell):
     return shell.write("x.jsonl.gz", gzip.compress(JSON))
 
 
-def test_head(shell, events):
+def test_head_prints_the_first_rows(shell, events):
     lines = [b"id,user,t,v\n", b'1,"{""name"":""Ann""}","a, b",\n', b'2,"{""name"":""Bo""}",,0.5\n']
     for number in (0, 1, 2, 3):
         done = shell.run("head", "-n", str(number), events)
@@ -23,7 +23,7 @@ def test_head(shell, events):
     assert shell.run("head", "--type", "b=binary", stdin_bytes=b"a,b\n1,\xff\n").out == b"a,b\n1,\\xff\n"
 
 
-def test_schema(shell, events):
+def test_schema_prints_column_names_and_types(shell, events):
     done = shell.run("schema", events)
     lines = ["column     type", "id         int", "user       json", "t          string", "v          float"]
     assert done.out.decode().splitlines() == [*lines, "user.name  string"]
@@ -32,7 +32,7 @@ def test_schema(shell, events):
 
 
 @pytest.mark.slow
-def test_convert(shell, events):
+def test_convert_translates_between_formats(shell, events):
     shell.write("x.csv", b'a,b\n1,"x, y"\n,z\n')
     made = b'{"a":1,"b":"x, y"}\n{"a":null,"b":"z"}\n'
     assert shell.run("convert", "--to", "jsonl", "x.csv").out == made
@@ -43,7 +43,7 @@ def test_convert(shell, events):
     assert shell.run("convert", events).out.startswith(b'id,user,t,v\n1,"{""name"":""Ann""}"')
 
 
-def test_aggregate_without_a_key(shell):
+def test_aggregate_without_a_key_gives_one_row(shell):
     for text, row in ((b"k,v\na,1\nb,2\n", b"2,3\n"), (b"k,v\n", b"0,\n")):
         done = shell.run("aggregate", "--agg", "count,sum:v", stdin_bytes=text)
         assert (done.status, done.out, done.err) == (0, b"count,sum_v\n" + row, b"")

@@ -98,7 +98,7 @@ def test_rows_go_where_the_command_says_and_arguments_to_the_function(folder):
         rest="slow",
     ),
 )
-def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome):
+def test_the_same_command_resumes_after_a_signal(folder, number, status, outcome):
     with folder.start(*RUN) as process:
         wait(lambda: rows_of(folder.folder / "out"))
         process.send_signal(number)
@@ -110,7 +110,7 @@ def test_the_same_command_goes_on_after_a_signal(folder, number, status, outcome
     assert rows_of(folder.folder / "out") == WHOLE
 
 
-def test_the_line_on_a_terminal_says_how_far_the_stream_is(folder, monkeypatch, capfd):
+def test_the_terminal_status_line_shows_stream_progress(folder, monkeypatch, capfd):
     monkeypatch.chdir(folder.folder)
     monkeypatch.setattr("sys.meta_path", [*sys.meta_path])
     monkeypatch.setattr("sys.path", [*sys.path])
@@ -121,7 +121,7 @@ def test_the_line_on_a_terminal_says_how_far_the_stream_is(folder, monkeypatch, 
     assert re.search(r"mrcore: epoch \d+, 4 rows", capfd.readouterr().err)
 
 
-def test_another_process_stops_it_and_it_can_go_on(folder, stream):
+def test_a_stream_stopped_by_another_process_can_resume(folder, stream):
     state = str(folder.folder / "state")
     assert said(folder.run("stream", "stop", "state")) == f"{state}: stopped\n"
     assert not stream.wait().is_drained
@@ -130,14 +130,14 @@ def test_another_process_stops_it_and_it_can_go_on(folder, stream):
     assert folder.run("stream", "drain", "state").failed(2, "repeat the command that started it, with --drain")
 
 
-def test_another_process_drains_it(folder, stream):
+def test_another_process_can_drain_a_stream(folder, stream):
     state = str(folder.folder / "state")
     assert said(folder.run("stream", "drain", "state")) == f"{state}: drained\n"
     assert rows_of(folder.folder / "out") == WHOLE
     assert said(folder.run("stream", "drain", "state")) == f"{state}: already drained: nothing to do\n"
 
 
-def test_show_says_how_far_it_is_while_it_runs_and_afterwards(folder, stream):
+def test_show_reports_progress_during_and_after_a_stream(folder, stream):
     with open(folder.folder / "in.csv", "a") as file:
         file.write("26,ann")  # a row that has not ended
     shown = json.loads(said(folder.run("stream", "show", "state", "--json")))
@@ -183,7 +183,7 @@ def test_inspect_shows_epochs_and_replay_makes_their_rows_again(folder, stream):
         ("show nothing", 2, "no stream state found: nothing"),
     ],
 )
-def test_what_cannot_be_is_one_line_with_a_remedy(folder, stream, words, status, text):
+def test_an_invalid_stream_command_gives_a_one_line_error_with_a_remedy(folder, stream, words, status, text):
     folder.write("job.py", JOB + MORE)
     assert folder.run("stream", *words.split()).failed(status, text)
 
@@ -193,7 +193,7 @@ def test_the_state_of_another_program_is_refused(folder):
     assert folder.run(*RUN, "--", "5s").failed(2, "state belongs to a different stream", "use a new state and output")
 
 
-def test_show_says_why_one_has_failed(folder):
+def test_show_reports_why_a_stream_failed(folder):
     folder.write("job.py", JOB + MORE)
     done = folder.run("stream", "run", "job.py:failing", "in.csv", "-o", "out", "--format", "jsonl", "--state", "state")
     assert done.status == 1

@@ -22,7 +22,7 @@ def once(paths):
 """
 
 
-def test_a_view_of_a_job_is_listed_shown_and_asked(shell):
+def test_a_view_of_a_job_is_listed_shown_and_queried(shell):
     shell.write("job.py", JOB)
     shell.write("log", b"the cat the cow \xff\n")
     assert shell.run("view", "rebuild", "views/w", "job.py:once", "log").err == b"mrcore: w: version 1 has 4 keys\n"
@@ -44,7 +44,7 @@ def test_a_view_of_a_job_is_listed_shown_and_asked(shell):
         (("rebuild", "v", "--state", "state"), 1, "not running"),
     ],
 )
-def test_what_is_not_there(shell, words_of, status, said):
+def test_a_view_command_fails_when_its_target_is_missing(shell, words_of, status, said):
     assert shell.run("view", *words_of).failed(status, said)
 
 

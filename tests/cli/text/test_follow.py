@@ -19,13 +19,13 @@ def followed(shell):
     assert not list(shell.tmp.iterdir()), "the state was temporary"
 
 
-def test_interrupted(followed):
+def test_an_interrupted_follow_exits_with_status_130(followed):
     followed.send_signal(signal.SIGINT)
     out, err = followed.communicate(timeout=60)
     assert (followed.returncode, out, err) == (130, b"", b"mrcore: interrupted\n")
 
 
-def test_a_reader_that_has_enough_ends_it(followed):
+def test_follow_ends_when_its_reader_closes_the_pipe(followed):
     """Also if nothing comes any more."""
     followed.stdout.close()
     assert followed.wait(60) == 0
@@ -33,7 +33,7 @@ def test_a_reader_that_has_enough_ends_it(followed):
 
 
 @pytest.mark.slow
-def test_counts_go_on_with_their_state(shell):
+def test_followed_counts_resume_from_their_state(shell):
     how = ("wordcount", "--follow", "--min-count", "2", "--state", "state", "a.log")
     for line, wanted in ((b"a b a\n", b"a\t2\n"), (b"b c\n", b"b\t2\n")):
         with (shell.folder / "a.log").open("ab") as file:
@@ -45,7 +45,7 @@ def test_counts_go_on_with_their_state(shell):
         assert process.returncode == 143
 
 
-def test_standard_input_ends(shell):
+def test_follow_ends_at_the_end_of_standard_input(shell):
     done = shell.sh("echo a b a | mrcore wordcount --follow")
     assert (done.status, done.out, done.err) == (0, b"a\t2\nb\t1\n", b"")
 
@@ -66,7 +66,7 @@ def test_options_that_do_not_fit_are_refused(shell, options, said):
 
 
 @pytest.mark.slow
-def test_several_workers(shell):
+def test_follow_counts_words_with_several_workers(shell):
     counts = {}
     words = b"the cat and a dog sat on my mat".split()
     for name in ("a.log", "b.log"):

@@ -107,7 +107,7 @@ def test_unicode_needs_re2_only_where_characters_differ_from_bytes(grep, monkeyp
         ("\\<é", {}, True),
     ],
 )
-def test_which_patterns_may_match_differently_as_bytes(pattern, options, may_differ):
+def test_patterns_that_may_match_differently_as_bytes_are_detected(pattern, options, may_differ):
     assert bool(differing_as_unicode(Query([pattern.encode()], **options))) == may_differ
 
 
@@ -249,19 +249,19 @@ def test_re2_finds_the_longest_matches(grep, by_re2, pattern, expected):
         ("-E (a{9000}){9000}b*c", "too large for RE2"),
     ],
 )
-def test_what_re2_cannot_do_is_refused_by_name(grep, by_re2, monkeypatch, words, said):
+def test_features_that_re2_lacks_are_refused_by_name(grep, by_re2, monkeypatch, words, said):
     monkeypatch.setattr("mrcore.engine.search.longest.STEPS_MAX", 50_000)
     status, out, err = grep(*words.split(), "in")
     assert (status, out) == (2, b"") and said in err.decode()
 
 
-def test_counts_beyond_the_limit_of_re2(grep, by_re2):
+def test_repeat_counts_beyond_the_limit_of_re2_still_match(grep, by_re2):
     write({"in": b"".join(b"ab" * count + b"\n" for count in (1199, 1200, 2500, 2501))})
     assert grep("-nxE", "(ab){1200,2500}", "in")[1] == b"2:%s\n3:%s\n" % (b"ab" * 1200, b"ab" * 2500)
     assert grep("-cxE", "((ab){40}){30}", "in")[1] == b"1\n"
 
 
-def test_many_patterns_with_dots(grep, by_re2, monkeypatch):
+def test_many_patterns_with_dots_match_and_get_a_fixed_string_hint(grep, by_re2, monkeypatch):
     monkeypatch.setattr("mrcore.engine.search.line_regex.RE2_NODES", 200)
     write({"patterns": b"".join(b"/.%d\n" % number for number in range(100)) + b"c.d\n/..2"})
     status, out, err = grep("-f", "patterns", "in")
@@ -404,7 +404,7 @@ PACKERS = {
 
 
 @pytest.mark.parametrize("suffix", PACKERS)
-def test_compressed_files(grep, suffix):
+def test_compressed_files_are_searched_and_truncation_is_an_error(grep, suffix):
     packed = PACKERS[suffix](NUMBERS)
     write({f"in.{suffix}": packed, "unnamed": packed, f"plain.{suffix}": b"777\n", f"cut.{suffix}": packed[:-3]})
     assert grep("-n", "777$", f"in.{suffix}") == (0, SEVENS, b"")
@@ -415,7 +415,7 @@ def test_compressed_files(grep, suffix):
     assert grep("-m1", "777$", f"cut.{suffix}") == (0, b"line 777\n", b"")
 
 
-def test_a_window_that_exceeds_the_budget(grep):
+def test_a_decompression_window_beyond_the_budget_is_refused(grep):
     write({"in.xz": lzma.compress(TEXT, preset=0)})
     assert b"not enough memory for xz data: in.xz" in grep("GET", "in.xz", "--memory", "64M")[2]
     assert grep("-h", "GET", "in.xz", "in.xz", "-j2", "--memory", "150M") == (0, GETS * 2, b"")
@@ -468,7 +468,7 @@ def test_the_file_that_gets_the_output_is_not_searched(shell):
 # ---- standard input ----
 
 
-def test_standard_input(shell):
+def test_grep_reads_text_or_patterns_from_standard_input(shell):
     shell.write("in", TEXT)
     assert shell.run("grep", "GET", stdin_bytes=gzip.compress(TEXT)).out == GETS
     counts = shell.run("grep", "-c", "GET", "-", "in", "-", stdin_bytes=TEXT).out
@@ -488,7 +488,7 @@ def test_standard_input(shell):
         ("-m1 ^line.149999$", 0, len(NUMBERS) - 12),
     ],
 )
-def test_a_file_that_is_standard_input_is_left_behind_the_last_selected_line(shell, words, start, end):
+def test_a_standard_input_file_is_positioned_after_the_last_selected_line(shell, words, start, end):
     shell.write("in", NUMBERS)
     with open(shell.folder / "in", "rb", buffering=0) as file:
         file.seek(start)

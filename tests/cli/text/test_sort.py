@@ -178,7 +178,7 @@ def test_a_large_compressed_file_is_cut_only_between_records(sort, tmp_path, wor
 
 
 @each_way
-def test_fixed_size_records(sort, tmp_path, way):
+def test_fixed_size_records_are_sorted_by_their_key_range(sort, tmp_path, way):
     rng = random.Random(3)
     records = [rng.randbytes(100) for _ in range(3000)]
     (tmp_path / "records").write_bytes(b"".join(records))

@@ -23,7 +23,7 @@ def text(shell):
         (("-n", "64"), b""),
     ],
 )
-def test_ngrams(shell, text, args, lines):
+def test_ngrams_prints_the_expected_counts(shell, text, args, lines):
     done = shell.run("ngrams", *args, text)
     assert (done.status, done.out, done.err) == (0, lines, b"")
 
@@ -46,11 +46,11 @@ def test_ngrams(shell, text, args, lines):
         ("+1", "'+1'"),
     ],
 )
-def test_numbers_of_words_that_make_no_sense(shell, text, n, said):
+def test_invalid_ngram_sizes_are_refused(shell, text, n, said):
     assert shell.run("ngrams", "-n", n, text).failed(2, said)
 
 
-def test_a_number_of_words_may_hang_on_its_letter(shell, text):
+def test_the_ngram_size_may_be_attached_to_its_flag(shell, text):
     assert shell.run("ngrams", "-n1-2", text).out == shell.run("ngrams", "-n", "1-2", text).out != b""
 
 
@@ -67,13 +67,13 @@ def test_a_number_of_words_may_hang_on_its_letter(shell, text):
         (("--tokenizer", "regex:[bt]"), 2),
     ],
 )
-def test_distinct(shell, text, args, number):
+def test_distinct_prints_the_number_of_distinct_keys(shell, text, args, number):
     done = shell.run("distinct", *args, text)
     assert (done.status, done.out, done.err) == (0, b"%d\n" % number, b"")
     assert json.loads(shell.run("distinct", *args, "--json", text).out)["result"] == number
 
 
-def test_distinct_into_a_file(shell, text):
+def test_distinct_writes_its_count_to_a_file(shell, text):
     assert shell.run("distinct", text, "-o", "n").out == b""
     assert (shell.folder / "n").read_bytes() == b"6\n"
     assert shell.run("distinct", text, "-o", "n").failed(4, "output exists: n")
@@ -83,7 +83,7 @@ def test_distinct_into_a_file(shell, text):
 
 
 @pytest.mark.parametrize("args", [("2",), ("2", "-j", "2"), ("-R", "3", "2"), ("--lower", "1")], ids=" ".join)
-def test_top(shell, text, args):
+def test_top_prints_the_most_frequent_words(shell, text, args):
     expected = b"be\t2\nto\t2\n" if "--lower" not in args else b"to\t3\n"
     assert shell.run("top", *args, text).out == expected
 
@@ -108,17 +108,17 @@ def test_top(shell, text, args):
         (("index", "--single", "x"), "add -o FILE"),
     ],
 )
-def test_what_a_verb_does_not_know(shell, text, args, said):
+def test_a_verb_refuses_unknown_arguments(shell, text, args, said):
     assert shell.run(*args).failed(2, said)
     assert os.listdir(shell.folder) == ["x"]
 
 
 @pytest.mark.parametrize("verb", ["wordcount", "index", "distinct", "top 1"])
-def test_lines_are_no_tokenizer(shell, text, verb):
+def test_lines_is_refused_as_a_tokenizer_name(shell, text, verb):
     assert shell.run(*verb.split(), "--tokenizer", "lines", text).failed(2, "unknown tokenizer: lines")
 
 
-def test_index(shell, text):
+def test_index_lists_the_escaped_paths_of_each_word(shell, text):
     for name in (b"a,b", b"new\nline", b"tab\tcr\r", b"back\\slash", b"\xff", b"c:1"):
         shell.write(name, b"be " * len(name))
     paths = ["./x", b"a,b", b"new\nline", b"tab\tcr\r", b"back\\slash", b"\xff", b"c:1", "x", "x"]
@@ -132,7 +132,7 @@ def test_an_index_calls_standard_input_by_its_name(shell, text):
 
 
 @pytest.mark.parametrize("verb", some(["wordcount", "ngrams -n 1", "index", "distinct", "top 9"], 0, 4, rest="slow"))
-def test_options_and_paths_in_any_order(shell, text, verb):
+def test_options_and_paths_may_come_in_any_order(shell, text, verb):
     shell.write("y", b"y z")
     first, *own = verb.split()
     expected = shell.run(first, "--lower", "-j", "0", *own, text, "y").out
@@ -169,7 +169,7 @@ def test_verbose_and_progress_go_to_standard_error(shell, text, verb):
     assert b"spills" in done.err.splitlines()[-1]
 
 
-def test_verbose_about_an_estimate_knows_how_many_words_there_were(shell, text):
+def test_verbose_reports_the_word_count_of_an_estimate(shell, text):
     assert b"mrcore: 8 words" in shell.run("distinct", "--approx", "-v", text).err
 
 
@@ -182,7 +182,7 @@ def test_a_pattern_that_python_warns_about_is_taken_quietly(shell, text):
 
 
 @pytest.mark.parametrize("verb", some(["ngrams", "index", "distinct", "top 3"], 1, rest="slow"))
-def test_readers_that_leave_full_and_closed_standard_output(shell, verb):
+def test_a_broken_pipe_is_quiet_but_a_full_or_closed_standard_output_fails(shell, verb):
     shell.write("many", b"".join(b"%d %d\n" % (i, i * 7) for i in range(60_000)))
     done = shell.sh(f"set -o pipefail; mrcore {verb} many | head -c 1 >/dev/null")
     assert (done.status, done.err) == (0, b"")

@@ -16,7 +16,7 @@ def source(shell, text):
 
 
 @pytest.mark.parametrize("workers", ["0", "2"])
-def test_it_prints_sorted_lines(shell, source, counted, workers):
+def test_wordcount_prints_sorted_lines(shell, source, counted, workers):
     done = shell.run("wordcount", "-j", workers, source)
     assert (done.status, done.out, done.err) == (0, counted, b"")
 
@@ -26,7 +26,7 @@ def test_it_prints_sorted_lines(shell, source, counted, workers):
     [{"tokenizer": "ascii"}, {"lower": True}, {"tokenizer": "ascii", "lower": True}, {"min_count": 3}],
     ids=str,
 )
-def test_what_is_counted(shell, source, text, count_lines, options):
+def test_wordcount_options_select_the_words_to_count(shell, source, text, count_lines, options):
     args = []
     for name, value in options.items():
         args += [f"--{name.replace('_', '-')}"] + ([] if value is True else [str(value)])
@@ -34,7 +34,7 @@ def test_what_is_counted(shell, source, text, count_lines, options):
 
 
 @pytest.mark.parametrize("top", some([1, 20, 10**9], 1, rest="slow"))
-def test_the_top(shell, source, text, top):
+def test_the_top_option_prints_the_most_frequent_words(shell, source, text, top):
     best = sorted((-count, word) for word, count in Counter(text.split()).items())[:top]
     done = shell.run("wordcount", "--top", str(top), "-j", "2", "-R", "3", source)
     assert done.out == b"".join(b"%s\t%d\n" % (word, -count) for count, word in best)
@@ -74,7 +74,7 @@ def test_any_bytes_are_text(shell, content, count_lines):
     some([b"a b", b"new\nline", b"\xff\xfe", b"-dash", b"\xc3\xa9", b"[x]", b"'$(x)"], 2, 3, rest="slow"),
     ids=ascii,
 )
-def test_any_name_is_a_name(shell, name):
+def test_unusual_file_names_work_as_input_and_output(shell, name):
     shell.write(name, b"a b a")
     assert shell.run("wordcount", "-j", "2", "--", name).out == b"a\t2\nb\t1\n"
     assert shell.run("wordcount", "-j", "2", b"--output=out " + name, "--", name).status == 0
@@ -193,7 +193,7 @@ class TestOutput:
             found.update((line.split(b"\t")[0], int(line.split(b"\t")[1])) for line in content.split(b"\n")[:-1])
         assert found == Counter(text.split())
 
-    def test_one_file(self, shell, source, counted):
+    def test_an_output_file_that_is_also_an_input_is_refused(self, shell, source, counted):
         assert shell.run("wordcount", source, "-o", "one", "--single", "-j", "2").status == 0
         assert (shell.folder / "one").read_bytes() == counted
         assert shell.run("wordcount", source, "-o", "one", "--single").failed(4, "output exists: one", "--overwrite")
@@ -266,7 +266,7 @@ def test_a_token_across_any_number_of_splits_is_one_token(shell, split, workers)
     assert done.out == b"aa\t2\nbb\t1\n" + content.split()[1] + b"\t1\n"
 
 
-def test_a_task_a_file_is_eight_map_tasks_for_eight_files(shell):
+def test_splitting_by_file_gives_one_map_task_per_file(shell):
     for index in range(8):
         shell.write(f"f{index}", b"word " * index)
     done = shell.run("wordcount", "--split", "file", "-R", "10", "-j", "2", "--json", "-o", "out", "f?")

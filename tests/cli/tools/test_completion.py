@@ -69,7 +69,7 @@ CASES = {  # what stands before the cursor: some of what may follow, and some th
 }
 
 
-def test_bash(here):
+def test_bash_completion_offers_the_expected_words(here):
     questions = []
     for line in CASES:
         words = " ".join(f"'{word}'" for word in line.split(" "))
@@ -80,7 +80,7 @@ def test_bash(here):
         check(line, answer.split(";"))
 
 
-def test_bash_takes_a_value_behind_an_equals_sign_and_leaves_what_is_behind_two_dashes_alone(here):
+def test_bash_completes_values_after_an_equals_sign_but_not_after_two_dashes(here):
     words = "mrcore wordcount --progress = o"
     question = f'COMP_WORDS=({words}); COMP_CWORD=4; _mrcore; echo "${{COMPREPLY[@]}}"'
     assert ask(here, "bash", "--norc", "-c", f"source {here}/bash\n{question}") == ["on off"]
@@ -94,7 +94,7 @@ def test_bash_completes_folders_and_names_with_spaces(here):
 
 
 @pytest.mark.skipif(shutil.which("fish") is None, reason="fish is not installed: bash alone was asked")
-def test_fish(here):
+def test_fish_completion_offers_the_expected_words(here):
     questions = "\n".join(f"complete -C '{line}' | string split -f1 \\t | string join ';'; echo end" for line in CASES)
     answers = "\n".join(ask(here, "fish", "--no-config", "-c", f"source {here}/fish\n{questions}")).split("end\n")
     for line, answer in zip(CASES, [one.removesuffix("end") for one in answers], strict=True):
@@ -102,7 +102,7 @@ def test_fish(here):
 
 
 @pytest.mark.skipif(shutil.which("zsh") is None, reason="zsh is not installed: bash alone was asked")
-def test_zsh(here):
+def test_the_zsh_completion_script_parses_and_registers(here):
     assert ask(here, "zsh", "-f", "-n", str(here / "zsh")) == []
     load = f"autoload -Uz compinit; compinit -u -d {here}/dump; source {here}/zsh; print $_comps[mrcore]"
     assert ask(here, "zsh", "-f", "-c", load) == ["_mrcore"]

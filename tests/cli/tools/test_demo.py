@@ -11,7 +11,7 @@ def files_in(folder):
     return {str(path.relative_to(folder)): path.read_bytes() for path in Path(folder).rglob("*") if path.is_file()}
 
 
-def test_it_writes_and_lists_the_files(shell, tmp_path):
+def test_demo_writes_and_lists_its_files(shell, tmp_path):
     folder = tmp_path / "new" / "demo"
     done = shell.run("demo", str(folder))
     assert (done.status, done.err) == (0, b"")
@@ -28,7 +28,7 @@ def test_a_second_run_adds_what_is_missing_and_leaves_other_files(shell, tmp_pat
 
 
 @pytest.mark.parametrize("content", [b"mine\n", b"", sample_files()["sales.csv"] + b"IT,2026,1.0\n"])
-def test_a_file_of_the_user_stops_it_before_it_writes(shell, tmp_path, content):
+def test_demo_writes_nothing_if_a_user_file_is_in_the_way(shell, tmp_path, content):
     folder = tmp_path / "demo"
     folder.mkdir()
     (folder / "sales.csv").write_bytes(content)

@@ -7,14 +7,14 @@ from mrcore import resources
 from mrcore.cli.tools import doctor
 
 
-def test_it_names_what_this_python_lacks(monkeypatch):
+def test_doctor_names_features_missing_from_this_python(monkeypatch):
     monkeypatch.delattr(os, "memfd_create", raising=False)
     monkeypatch.setitem(sys.modules, "lzma", None)
     warnings = "\n".join(doctor._python()[1])
     assert "no os.memfd_create" in warnings and "no module lzma" in warnings and "sqlite3" not in warnings
 
 
-def test_it_names_the_limits_of_the_control_group(tmp_path, monkeypatch):
+def test_doctor_names_the_cgroup_limits(tmp_path, monkeypatch):
     files = {"own": "0::/", "memory.high": 1 << 29, "memory.current": 0, "cpu.max": "150000 100000"}
     for name, content in files.items():
         (tmp_path / name).write_text(f"{content}\n")

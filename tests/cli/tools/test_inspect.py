@@ -38,7 +38,7 @@ def shown(shell, *args):
     return done.out.decode().split("\n")[:-1]
 
 
-def test_a_run_file_has_a_line_a_segment(shell):
+def test_a_run_file_is_shown_with_one_line_per_segment(shell):
     lines = shown(shell, write_run(shell))
     size = (shell.folder / "run").stat().st_size
     assert lines[0] == f"run file, version 3, kind sum: {size} bytes, 3 partitions, 3 segments, 6 records"
@@ -50,7 +50,7 @@ def test_a_run_file_has_a_line_a_segment(shell):
     ]
 
 
-def test_blocks_and_records_stand_below_their_segment(shell):
+def test_blocks_and_records_are_listed_below_their_segment(shell):
     lines = shown(shell, write_run(shell), "--blocks", "--records")
     assert lines[3:6] == ["  block at byte 51: 11 bytes, 11 stored", "  be\t2", "  café\t-1"]
     assert lines[11:] == [
@@ -62,7 +62,7 @@ def test_blocks_and_records_stand_below_their_segment(shell):
 
 
 @pytest.mark.parametrize(("wanted", "records"), [("0", 0), ("1", 3), ("2", 6), ("1000", 6)])
-def test_so_many_records_of_each_segment(shell, wanted, records):
+def test_the_records_option_limits_the_records_shown_per_segment(shell, wanted, records):
     assert sum("\t" in line for line in shown(shell, write_run(shell), "--records", wanted)) == records
 
 
@@ -72,7 +72,7 @@ def test_postings_are_documents_with_counts(shell):
     assert "  b\t3:1,7:302" in lines  # of two groups, the counts of one document added
 
 
-def test_an_empty_run_file(shell):
+def test_an_empty_run_file_shows_only_its_summary(shell):
     assert shown(shell, CORPUS / "sound-empty") == [
         "run file, version 2, kind sum: 56 bytes, 0 partitions, 0 segments, 0 records"
     ]
@@ -144,12 +144,12 @@ def test_an_output_directory_is_compared_with_its_manifest(shell, output, name):
     ]
 
 
-def test_an_output_from_inside(shell, output):
+def test_an_output_can_be_inspected_from_inside_its_directory(shell, output):
     shell.folder = output
     assert shown(shell, ".")[0] == shown(shell, "_manifest.json")[0] == "output of 2 parts: 4 records, 21 bytes"
 
 
-def test_parts_that_are_not_what_was_written(shell, output):
+def test_modified_or_missing_parts_are_reported_as_corrupt(shell, output):
     (output / "part-00001").write_bytes((output / "part-00001").read_bytes().replace(b"or", b"OR"))
     done = shell.run("inspect", "out")
     assert done.status == 1
@@ -165,7 +165,7 @@ def test_parts_that_are_not_what_was_written(shell, output):
     assert b"2 of 2 parts" in done.err
 
 
-def test_an_output_without_its_marker_is_said(shell, output):
+def test_an_output_without_a_success_marker_is_reported_as_unfinished(shell, output):
     (output / "_SUCCESS").unlink()
     assert shown(shell, "out")[0] == "output of 2 parts: 4 records, 21 bytes: unfinished, there is no _SUCCESS"
 
@@ -196,7 +196,7 @@ PART = {"file": "part-00000", "records": 1, "bytes": 1, "xxh3": xxhash.xxh3_64_h
     ],
     ids=lambda value: str(value)[:30],
 )
-def test_a_manifest_that_is_none(shell, output, manifest, said):
+def test_an_invalid_manifest_is_reported_as_corrupt(shell, output, manifest, said):
     if isinstance(manifest, dict):
         manifest = json.dumps({"format": "mrcore-output", "version": 1, "parts": [manifest]}).encode()
     (output / "_manifest.json").write_bytes(manifest)
@@ -207,12 +207,12 @@ def test_a_manifest_that_is_none(shell, output, manifest, said):
 
 
 @pytest.mark.parametrize("data", [b"", b"mrcru", b"plain text\n", b"\x7fELF\0\0", b"{}"])
-def test_other_files_are_not_known(shell, data):
+def test_files_of_unknown_formats_are_refused(shell, data):
     shell.write("file", data)
     assert shell.run("inspect", "file").failed(3, f"not an mrcore file: file: {KNOWN}")
 
 
-def test_other_places_are_not_known(shell, output):
+def test_special_files_plain_folders_and_missing_paths_are_refused(shell, output):
     os.mkfifo(shell.folder / "pipe")
     (shell.folder / "folder").mkdir()
     for name in ("pipe", "/dev/zero", "out/part-00000"):
@@ -222,14 +222,14 @@ def test_other_places_are_not_known(shell, output):
     assert shell.run("inspect", "out/nothing/_manifest.json").failed(3, "cannot read: ", "no such file")
 
 
-def test_nonsense_is_refused(shell):
+def test_invalid_inspect_arguments_are_refused(shell):
     name = write_run(shell)
     assert shell.run("inspect", name, "--records", "-2").failed(2, "records out of range: -2")
     assert shell.run("inspect").failed(2, "required")
     assert shell.run("inspect", "--records", "x", name).failed(2, "invalid int value: 'x'")
 
 
-def test_standard_output_that_is_full_closed_or_left(shell):
+def test_inspect_handles_a_full_closed_or_broken_standard_output(shell):
     name = write_run(shell)
     assert shell.sh(f"mrcore inspect {name} >/dev/full").failed(5, "no space left: standard output")
     assert shell.sh(f"mrcore inspect {name} >&-").failed(4, "standard output: it is closed")

@@ -102,7 +102,7 @@ def output(tmp_path):
     return folder
 
 
-def test_manifests_with_values_of_every_type(output, capsys):
+def test_inspect_survives_manifest_values_of_any_type(output, capsys):
     path = output / "_manifest.json"
     sound = json.loads(path.read_text())
     for variant in variants(sound, ODD):
@@ -115,7 +115,7 @@ def test_manifests_with_values_of_every_type(output, capsys):
         assert f"part 1: {next(iter(place))} is not" in str(ask(output))
 
 
-def test_manifests_of_damaged_bytes(output, capsys):
+def test_inspect_survives_corrupt_manifest_bytes(output, capsys):
     path = output / "_manifest.json"
     sound = path.read_bytes()
     for damaged in (*flips(sound), b"\xff", b"[" * 100_000, b'{"a":' * 5000, b'{"format": 1' + b"0" * 5000 + b"}"):
@@ -143,7 +143,7 @@ def scheduled():
 
 
 @pytest.mark.slow
-def test_journals_of_any_bytes_under_right_checksums(tmp_path, capsys, scheduled):
+def test_inspect_survives_arbitrary_journal_records_with_valid_checksums(tmp_path, capsys, scheduled):
     path = tmp_path / "journal"
     snapshot, records = scheduled
     odd = [None, True, -1, 2**63, 1.5, "", b"", b"\1" * 9, [], {}, [[b"x"]]]
@@ -162,7 +162,7 @@ def test_journals_of_any_bytes_under_right_checksums(tmp_path, capsys, scheduled
             assert ask(path) is None
 
 
-def test_journals_of_damaged_bytes(tmp_path, capsys, scheduled):
+def test_inspect_survives_corrupt_journal_bytes(tmp_path, capsys, scheduled):
     path = tmp_path / "journal"
     sound = journal(*scheduled)
     for damaged in flips(sound):
@@ -172,7 +172,7 @@ def test_journals_of_damaged_bytes(tmp_path, capsys, scheduled):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("kind", ["sum", "posting", "values"])
-def test_run_files_of_damaged_bytes(tmp_path, capsys, kind):
+def test_inspect_survives_corrupt_run_file_bytes(tmp_path, capsys, kind):
     path = tmp_path / "run"
     values = {"sum": b"\x01a\x02\x01b\x03", "posting": b"\x01a\x02\x00\x01", "values": b"\x01a\x01\x00"}
     with RunWriter(str(path).encode(), 2, kind=kind, sync=False) as file:

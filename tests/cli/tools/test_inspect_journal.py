@@ -67,7 +67,7 @@ def test_a_snapshot_is_shown_by_job_and_stage(shell, written):
     assert rest == ["  incarnation 1, 1 jobs", "  counts, stage 0: 1 of 2 tasks committed", "        1 JobEnded"]
 
 
-def test_a_torn_tail_is_said_and_left_as_it_is(shell, written):
+def test_a_torn_journal_tail_is_reported_and_left_unchanged(shell, written):
     path = shell.folder / "journal"
     whole = path.read_bytes()
     path.write_bytes(whole[:-3])
@@ -84,7 +84,7 @@ def test_damage_names_file_and_byte(shell, written):
     assert shell.run("inspect", "journal").failed(1, "journal", "byte ")
 
 
-def test_a_journal_of_somebody_else_is_counted_all_the_same(shell):
+def test_records_of_a_foreign_journal_are_still_counted(shell):
     journal, _ = open_journal(RealDisk(str(shell.folder).encode()), 7)
     journal.append([b"not ours"])
     journal.compact(b"nor this")

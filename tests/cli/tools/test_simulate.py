@@ -5,7 +5,7 @@ import re
 import pytest
 
 
-def test_a_seed_ends_in_one_line_with_the_digest_of_its_story(shell):
+def test_a_simulation_prints_one_summary_line_with_a_digest(shell):
     first = shell.run("simulate", "--seed", "5")
     second = shell.run("simulate", "--seed", "5")
     assert (first.status, first.err, first.out) == (0, b"", second.out)
@@ -13,7 +13,7 @@ def test_a_seed_ends_in_one_line_with_the_digest_of_its_story(shell):
 
 
 @pytest.mark.slow
-def test_a_seed_tells_the_same_under_any_hash_seed(shell):
+def test_a_simulation_does_not_depend_on_the_hash_seed(shell):
     told = []
     for hash_seed in ("1", "2"):
         shell.env["PYTHONHASHSEED"] = hash_seed
@@ -28,7 +28,7 @@ def test_verbose_prints_every_line(shell):
     assert all(re.match(r"\d+\.\d{9} \S+ ", line) for line in lines)
 
 
-def test_several_seeds_and_what_happened_in_them(shell):
+def test_coverage_counts_events_over_several_seeds(shell):
     done = shell.run("simulate", "--seeds", "0:6", "--coverage")
     head, *rows, last = done.out.decode().splitlines()
     assert head.split() == ["count", "seeds", "name"]
@@ -52,11 +52,11 @@ def test_several_seeds_and_what_happened_in_them(shell):
         ("--seed 1 --seeds 1:2", "not allowed with"),
     ],
 )
-def test_bad_usage(shell, words, why):
+def test_invalid_simulate_options_are_refused(shell, words, why):
     assert shell.run("simulate", *words.split()).failed(2, why)
 
 
-def test_only_one_story_is_told(shell):
+def test_verbose_is_refused_with_a_range_of_seeds(shell):
     done = shell.run("simulate", "--seeds", "1:2", "--verbose")
     assert (done.status, done.out) == (2, b"")
     assert done.err.endswith(b"--verbose prints a single run: use --seed N\n")

@@ -45,7 +45,7 @@ def test_the_ring_stays_whole_for_long(record_property):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", WRONG)
-def test_a_ring_breaks_of(kind):
+def test_each_faulty_node_variant_breaks_the_ring(kind):
     with pytest.raises(BrokenRingError):
         for seed in range(1000):
             play(seed, kind)
@@ -95,7 +95,7 @@ def test_a_process_that_came_back_is_no_member_until_it_has_joined():
     assert again.me.id != node.me.id
 
 
-def test_answers_that_nobody_waits_for_change_nothing():
+def test_unsolicited_answers_are_ignored():
     members, node = start()
     asked = next(action.message for action in node.handle_timer(TimerKind.STABILISE, 0) if isinstance(action, Send))
     before = node.successors
@@ -159,7 +159,7 @@ def test_between_goes_around_the_circle():
     assert between(4, 5, 4) and between(4, 3, 4) and not between(4, 4, 4)
 
 
-def test_messages_as_bytes():
+def test_ring_messages_round_trip_and_corrupt_bytes_are_handled():
     """Whatever comes from a peer is a message or an error, and names no place that there is not."""
     a = make_member("a", "x", 1)
     b = make_member("b", "y", 2)

@@ -32,14 +32,14 @@ def look_up(world, name, keys=KEYS):
     return ends
 
 
-def test_fingers_make_the_way_short(calm):
+def test_finger_tables_shorten_lookups(calm):
     ends = look_up(calm, "n0")
     assert [end.owner for end in ends] == [calm.owner(place) for place in KEYS]
     assert all(end.successors == calm.nodes[end.owner.name].successors for end in ends)
     assert max(end.hops for end in ends) <= 7 and sum(end.hops for end in ends) / len(ends) < 4.5
 
 
-def test_a_list_of_all_members_makes_it_one_step(calm):
+def test_a_full_member_list_gives_one_hop_lookups(calm):
     calm.nodes["n1"].routes.learn(node.me for node in calm.members())
     ends = look_up(calm, "n1")
     assert [end.owner for end in ends] == [calm.owner(place) for place in KEYS]
@@ -51,7 +51,7 @@ def test_members_find_their_own_places(calm):
     assert [end.owner.id for end in look_up(calm, "n2", places)] == places
 
 
-def test_nobody_is_closer_to_a_place_than_the_node_itself_by_being_it():
+def test_a_node_never_routes_a_lookup_to_itself():
     ring = sorted(make_member(name, name, 1) for name in "abcde")
     me, *others = ring
     routes = Routes(me)
@@ -63,7 +63,7 @@ def test_nobody_is_closer_to_a_place_than_the_node_itself_by_being_it():
         assert me not in closer and (closer or between(me.id, place, others[0].id + 1))
 
 
-def test_dead_members_cost_time_and_no_answer():
+def test_dead_members_delay_lookups_but_do_not_fail_them():
     """A third of all dies, and the list of all members names them and some who never were."""
     world = RingWorld(4, 30, loss=0)
     world.run(20 * SECOND)

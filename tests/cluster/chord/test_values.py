@@ -76,7 +76,7 @@ def test_with_three_copies_two_may_die_at_once():
         assert ask(world, "read", place).state == words("one")
 
 
-def test_who_leaves_hands_over_what_nobody_else_has():
+def test_a_leaving_member_hands_over_its_sole_copies():
     world = RingWorld(3, 6, ChordConfig(), lambda *args: ValueNode(*args, join, 1), loss=0)
     for place in PLACES:
         assert ask(world, "write", place, words("one")).hosts == 1
@@ -99,7 +99,7 @@ def test_values_that_nobody_needs_are_dropped():
     assert [ask(world, "read", place).state for place in PLACES] == [None, *[words("new")] * (len(PLACES) - 1)]
 
 
-def test_a_reader_mends_what_a_holder_lacks():
+def test_a_read_repairs_a_missing_replica():
     world = RingWorld(1, 6, ChordConfig(), make_node, loss=0)
     place = PLACES[0]
     owner = world.owner(place).name
@@ -132,7 +132,7 @@ def test_a_member_that_need_not_have_a_value_drops_it():
     assert place not in stray.values and ask(world, "read", place).state == words("one")
 
 
-def test_a_value_that_somebody_sent_in_the_meantime_is_kept():
+def test_a_stray_value_is_kept_if_it_is_received_again():
     """That one may have dropped its own when this member said that it has it."""
     world = RingWorld(1, 6, ChordConfig(), make_node, loss=0)
     place, stray, message = strayed(world)

@@ -29,7 +29,7 @@ def history(plan):
 
 @settings(deadline=None)
 @given(steps, st.lists(st.integers(-10_000, 10_000), min_size=60, max_size=60))
-def test_a_cause_has_the_smaller_stamp_and_a_vector_says_what_has_none(plan, drifts):
+def test_timestamps_respect_causality_and_vector_clocks_detect_concurrency(plan, drifts):
     lamport, hybrid = ({node: kind() for node in NODES} for kind in (LamportClock, lambda: HybridClock(0, 1 << 40)))
     vector = dict.fromkeys(NODES, VectorClock())
     stamps = []
@@ -96,7 +96,7 @@ def test_after_a_commit_wait_every_clock_is_later_than_the_stamp(one, other, off
     assert there.now(true_ns + off_there).latest_ns > stamp and not there.is_to_come(stamp, true_ns + off_there)
 
 
-def test_nobody_knows_the_time_exactly_by_accident():
+def test_zero_clock_uncertainty_must_be_requested_explicitly():
     with pytest.raises(ValueError, match="uncertainty of 0 ns"):
         IntervalClock(0)
     assert IntervalClock(0, is_exact=True).now(5) == (5, 5)

@@ -20,19 +20,19 @@ def heard(ahead_ms, delays=(3, 40, 900, 3), third_ms=None):
     return offset
 
 
-def test_the_message_that_was_least_late_says_it():
+def test_the_offset_is_estimated_from_the_least_delayed_message():
     assert [heard(ahead_ms).ahead_ms for ahead_ms in (300, 0, -300)] == [297, -3, -303]
 
 
-def test_a_clock_that_hears_of_one_that_is_ahead_is_not_taken_for_that():
+def test_the_lead_of_a_third_clock_is_not_attributed_to_the_peer():
     assert heard(-100, third_ms=300).ahead_ms is None
 
 
-def test_two_messages_say_nothing_yet():
+def test_two_messages_are_too_few_to_judge_a_clock():
     assert heard(0, delays=(3, 3)).wrong_ms is None
 
 
-def test_what_stamps_can_bear_is_right():
+def test_an_offset_within_the_tolerance_is_not_reported():
     assert [heard(ahead_ms).wrong_ms for ahead_ms in (400, -400, 600, -3_600_000)] == [0, 0, 597, -3_600_003]
 
 

@@ -84,7 +84,7 @@ def check_lattice(one, two, three):
 @kinds
 @settings(deadline=None, max_examples=60)
 @given(plan=plans)
-def test_replicas_have_the_value_of_what_they_know_and_end_alike(kind, plan):
+def test_replicas_reflect_the_updates_they_received_and_converge(kind, plan):
     history = History(kind)
     history.play(plan)
     check_lattice(*history.states)
@@ -123,24 +123,24 @@ def breaks_a_law(kind, *, is_named_anew=True):
 
 @pytest.mark.sampled(4)
 @kinds
-def test_these_histories_break_no_law(kind):
+def test_correct_crdts_satisfy_all_invariants(kind):
     assert not breaks_a_law(kind)
 
 
 @pytest.mark.parametrize("mistake", MISTAKES)
-def test_a_law_finds_that(mistake):
+def test_invariants_detect_each_planted_bug(mistake):
     kind, file, old, new = MISTAKES[mistake]
     with planted(f"cluster/crdt/{file}", old, new):
         assert breaks_a_law(kind)
 
 
 @pytest.mark.parametrize("kind", ["g-counter", "pn-counter", "or-set", "mv-register", "or-map"])
-def test_a_law_finds_that_a_node_without_its_state_kept_its_name(kind):
+def test_invariants_detect_a_node_that_reuses_its_name_after_losing_state(kind):
     assert breaks_a_law(kind, is_named_anew=False)
 
 
 @pytest.mark.parametrize("rank", ["0, encode_value(self.value)", "self.replica, b''"])
-def test_a_law_finds_ties_that_nothing_decides(rank):
+def test_invariants_detect_a_missing_tie_breaker(rank):
     def check():
         three = (("a", "x"), ("a", "y"), ("b", "x"))
         writes = [LWWRegister().write(Replica(1, node), value, 1) for node, value in three]

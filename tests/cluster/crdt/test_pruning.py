@@ -86,7 +86,7 @@ def breaks_a_law(kind):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", PRUNED)
-def test_what_a_pruned_node_says_late_is_refused_and_the_others_end_alike(kind):
+def test_late_updates_of_a_pruned_node_are_refused_and_replicas_converge(kind):
     for seed in range(60):
         Farewell(kind, seed).play()
 
@@ -99,7 +99,7 @@ def test_what_a_pruned_node_says_late_is_refused_and_the_others_end_alike(kind):
         ("g-counter", "g_counter.py", " and replica[0] >= below", ""),
     ],
 )
-def test_a_law_finds_a_pruned_node_that_is_heard(kind, file, old, new):
+def test_invariants_detect_accepted_updates_of_a_pruned_node(kind, file, old, new):
     with planted(f"cluster/crdt/{file}", old, new):
         assert breaks_a_law(kind)
 

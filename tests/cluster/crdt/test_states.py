@@ -57,7 +57,7 @@ def test_a_set_keeps_nothing_of_what_was_removed():
     assert 0 < len(state) < 16 and len(encoded) <= 200 and len(state.context) == 4
 
 
-def test_a_register_keeps_what_was_written_concurrently_until_somebody_has_seen_it():
+def test_a_register_keeps_concurrent_writes_until_a_later_write_has_seen_them():
     one = MVRegister()
     other = MVRegister()
     first = one.write(A, "x")
@@ -69,7 +69,7 @@ def test_a_register_keeps_what_was_written_concurrently_until_somebody_has_seen_
     assert other.value() == ("z",)
 
 
-def test_whoever_has_seen_a_write_replaces_it_even_with_a_clock_that_is_behind():
+def test_a_causally_later_write_wins_even_with_a_slow_clock():
     register = LWWRegister()
     assert register.value() is None
     register.write(A, "old", 1000)
@@ -121,7 +121,7 @@ def test_numbers_that_are_out_of_range_are_refused(change):
 
 
 @given(st.integers(4, 18), st.lists(st.integers(), max_size=300))
-def test_a_sketch_goes_on_with_that_of_the_kernel_and_the_other_way_round(precision, numbers):
+def test_sketch_registers_are_interchangeable_with_those_of_the_kernel(precision, numbers):
     keys = [str(number).encode() for number in numbers]
     ours = HyperLogLog(precision)
     kernel = Sketch(precision)

@@ -33,7 +33,7 @@ def everyone_is_alive(cluster):
     ],
     ids=["calm", "lost and doubled", "all at once", "clocks of different speed"],
 )
-def test_who_dies_is_dead_for_all_soon_and_nobody_else_is(cluster, drift_ppm):
+def test_all_members_soon_detect_a_failure_without_false_positives(cluster, drift_ppm):
     names = cluster.start_all(60, drift_ppm)
     cluster.run(20)
     for name in names[:3]:
@@ -44,7 +44,7 @@ def test_who_dies_is_dead_for_all_soon_and_nobody_else_is(cluster, drift_ppm):
     assert everyone_is_alive(cluster)
 
 
-def test_a_rack_dies_at_once():
+def test_the_simultaneous_failure_of_a_rack_is_detected():
     """Each machine is looked after by one of another rack, as a rule."""
     cluster = MemberCluster(1)
     names = sorted(cluster.start_all(120))
@@ -57,7 +57,7 @@ def test_a_rack_dies_at_once():
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_lives_and_is_heard_is_not_dead_for_good(seed):
+def test_a_reachable_member_is_never_permanently_marked_dead(seed):
     """The network loses most, or lets one side be heard and not hear, until nearly all think each other dead."""
     cluster = MemberCluster(seed, loss=0.7, doubled=0.3)
     names = cluster.start_all(20)
@@ -91,7 +91,7 @@ def test_lies_about_members_do_not_last(seed):
     assert all(members[name].address == f"@{name}" for members in known for name in names)
 
 
-def test_halves_that_thought_each_other_dead_find_each_other():
+def test_partitioned_halves_rejoin_after_marking_each_other_dead():
     cluster = MemberCluster(5)
     names = cluster.start_all(20)
     cluster.network.partition([f"@{name}" for name in names[:10]], [f"@{name}" for name in names[10:]])
@@ -126,7 +126,7 @@ def test_members_that_all_start_at_once_with_one_seed_know_each_other():
     assert everyone_is_alive(cluster)
 
 
-def test_who_leaves_is_dead_at_once():
+def test_a_leaving_member_is_marked_dead_at_once():
     cluster = MemberCluster(8)
     names = cluster.start_all(30)
     cluster.run(1)
@@ -138,7 +138,7 @@ def test_who_leaves_is_dead_at_once():
     assert beliefs(cluster, names[3]) == {DEAD}
 
 
-def test_a_network_that_is_down_for_a_moment_kills_nobody():
+def test_a_brief_network_outage_marks_no_member_dead():
     cluster = MemberCluster(9)
     cluster.start_all(60)
     cluster.run(2)
@@ -162,7 +162,7 @@ def test_processes_that_are_stopped_for_a_second_are_not_dead():
 
 
 @pytest.mark.parametrize("reads_first", [False, True])
-def test_who_was_stopped_hears_what_suspects_said_meanwhile(reads_first):
+def test_a_paused_member_processes_refutations_sent_during_its_pause(reads_first):
     """One is stopped while it thinks two members suspect: one that objects, and one that is really dead."""
     cluster = MemberCluster(10)
     names = cluster.start_all(10)
@@ -182,7 +182,7 @@ def test_who_was_stopped_hears_what_suspects_said_meanwhile(reads_first):
     assert everyone_is_alive(cluster)
 
 
-def test_whoever_gets_the_address_of_a_dead_member_does_not_answer_for_it():
+def test_a_new_owner_of_a_dead_members_address_does_not_answer_for_it():
     cluster = MemberCluster(11)
     names = cluster.start_all(10)
     cluster.run(1)
@@ -193,7 +193,7 @@ def test_whoever_gets_the_address_of_a_dead_member_does_not_answer_for_it():
     assert everyone_is_alive(cluster)
 
 
-def test_who_has_been_dead_for_long_is_forgotten_by_all():
+def test_a_long_dead_member_is_forgotten_by_all():
     """Nobody hears of it again from those that forget it last."""
     cluster = MemberCluster(12, config=MembershipConfig(forget_ns=20 * 10**9, pull_ns=10**9))
     names = cluster.start_all(20, drift_ppm=100_000)

@@ -62,7 +62,7 @@ def test_old_news_of_a_member_that_came_back_change_nothing():
     assert not [action for action in actions if isinstance(action, ReportMember)]
 
 
-def test_who_is_thought_dead_hears_it_with_the_first_answer():
+def test_a_member_marked_dead_learns_so_from_the_first_ack():
     one = member()
     one.receive(message(Kind.NEWS, Member("a", 4, DEAD, "@old")), 0)
     ((address, answer), *_) = sent(one.receive(message(Kind.PING, sender=Member("a", 0, ALIVE, "@new")), 0))
@@ -95,14 +95,14 @@ def test_who_is_thought_dead_hears_it_with_the_first_answer():
         ),
     ],
 )
-def test_what_is_no_message_is_refused_and_changes_nothing(payload):
+def test_an_invalid_message_is_refused_and_changes_no_state(payload):
     one = member()
     with pytest.raises(ProtocolError):
         one.receive(payload, 0)
     assert list(one.members) == ["me"]
 
 
-def test_no_record_takes_the_last_incarnation():
+def test_records_with_the_maximum_incarnation_are_ignored():
     """A member that is called dead in it could never object."""
     one = member()
     one.receive(message(Kind.NEWS, PEER, Member("me", INCARNATION_MAX, DEAD, "@me")), 0)
@@ -136,7 +136,7 @@ def test_no_message_is_too_long():
     assert all(len(each.core.members) == 60 for each in cluster.running.values())
 
 
-def test_a_worker_that_nobody_can_dial_is_there_by_the_coordinators_word():
+def test_the_coordinator_can_vouch_for_an_unreachable_worker():
     cluster = MemberCluster(2)
     cluster.start_all(10)
     cluster.run(1)
@@ -167,7 +167,7 @@ def test_names_and_addresses_are_checked_at_once():
         Membership("a b", "@a", random.Random(1), 0)
 
 
-def test_what_was_told_least_is_told_first():
+def test_the_least_gossiped_update_is_sent_first():
     """A change waits for one message, however many there were before it."""
     one = member()
     for number in range(50):
@@ -183,7 +183,7 @@ def any_record(chance):
     return Member(name, incarnation, chance.choice(list(MemberStatus)), chance.choice(("", f"@{name}", "@x")))
 
 
-def test_whatever_peers_say_a_member_lives_and_sends_what_others_can_read():
+def test_a_member_survives_arbitrary_input_and_sends_only_valid_messages():
     chance = random.Random(1)
     for _ in range(60):
         one = member(members_max=4, forget_ns=3 * 10**9)
@@ -206,7 +206,7 @@ def test_whatever_peers_say_a_member_lives_and_sends_what_others_can_read():
             assert one.members["me"].status is ALIVE
 
 
-def test_a_member_that_greets_or_moves_is_known_there():
+def test_peers_learn_the_address_of_a_member_that_greets_or_moves():
     one = member()
     (greeting,) = one.greet("@new", 0)
     other = Membership("new", "@new", random.Random(2), 0)

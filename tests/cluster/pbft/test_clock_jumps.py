@@ -39,7 +39,7 @@ class Jumps(PbftWorld):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", [20, pytest.param(1000, marks=[pytest.mark.soak, pytest.mark.timeout(3600)])])
-def test_no_story_breaks_a_law(seeds):
+def test_simulations_with_clock_jumps_keep_all_invariants(seeds):
     counts = [play(seed, kind=Jumps).counts for seed in range(seeds)]
     for what, least in {"jumps": 3, "views": 1, "answers": 10}.items():
         assert sum(one[what] for one in counts) > least * seeds, what

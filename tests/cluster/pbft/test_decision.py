@@ -34,11 +34,11 @@ def voted(digest, view, at=1, *, is_prepared=True, stable=0, checkpoints=((0, NU
         ([voted(A, 0, at=1 << 60), NOTHING, NOTHING], ()),  # a liar names what nobody can have
     ],
 )
-def test_each_place_keeps_what_may_be_final_there(changes, digests):
+def test_a_view_change_keeps_each_possibly_committed_batch(changes, digests):
     assert decide(changes, CONFIG) == (None if digests is None else Decision(0, NULL, digests))
 
 
-def test_a_view_begins_behind_a_checkpoint_that_an_honest_replica_has():
+def test_a_view_begins_after_a_checkpoint_that_an_honest_replica_has():
     late = ViewChange(4, ((4, ROOT),), (), ())
     has_both = ViewChange(0, ((0, NULL), (4, ROOT)), (), ())
     assert decide([late, has_both, NOTHING], CONFIG) == Decision(4, ROOT, ())

@@ -98,7 +98,7 @@ def test_a_batch_runs_after_three_steps():
         batch(NOW_NS, *[ASKED] * (CONFIG.batch_max + 1)),
     ],
 )
-def test_what_no_honest_primary_proposes_is_refused(wrong):
+def test_an_invalid_proposal_is_refused(wrong):
     replica = replica_of()
     kept = Kept()
     assert accept(replica, kept, wrong) == []
@@ -129,7 +129,7 @@ def test_a_replica_remembers_its_votes_after_a_restart():
     assert accept(again, kept, batch(NOW_NS + 1)) == [], "it has voted for another one"
 
 
-def test_a_replica_goes_on_from_its_checkpoint():
+def test_a_replica_resumes_from_its_checkpoint():
     replica = replica_of(config=msgspec.structs.replace(CONFIG, interval=1))
     kept = Kept()
     digest = digest_of(encode(batch()))
@@ -153,7 +153,7 @@ def test_messages_above_the_window_wait_for_it():
     assert replica.slots.get(CONFIG.window + 1).digest_in(0) is None
 
 
-def test_messages_as_bytes():
+def test_pbft_messages_round_trip_through_bytes():
     for data, read in ((encode(say(0, Kind.PRE_PREPARE, 1, batch())), decode), (encode(ASKED), decode_request)):
         assert encode(read(data)) == data
         for at in range(len(data)):
@@ -164,7 +164,7 @@ def test_messages_as_bytes():
 
 
 @pytest.mark.parametrize("kind", list(Kind))
-def test_a_body_of_rubbish_does_nothing(kind):
+def test_a_malformed_message_body_is_ignored(kind):
     replica = replica_of()
     for view in (0, 1, 4, 1 << 61):
         for body in (b"", b"\x90", b"\x93\xc0", encode([[]] * 9), encode(batch())):
@@ -174,7 +174,7 @@ def test_a_body_of_rubbish_does_nothing(kind):
     assert (replica.views.view, replica.execution.last, len(replica.slots)) in [(0, 0, 0), (0, 0, 1)]
 
 
-def test_what_was_changed_on_the_way_is_not_heard():
+def test_a_tampered_message_is_ignored():
     replica = replica_of()
     message = say(0, Kind.PRE_PREPARE, 1, batch())
     for change in ({"view": 4}, {"sequence": 2}, {"digest": NULL}, {"sender": 2}, {"body": b"x"}, {"sender": 60}):
@@ -192,7 +192,7 @@ def test_a_client_believes_what_an_honest_replica_says():
     assert client.request is None
 
 
-def test_settings_that_make_no_sense():
+def test_invalid_pbft_settings_are_refused():
     for wrong in ({"size": 5}, {"size": 1}, {"interval": 0}, {"size": 67}):
         with pytest.raises(UsageError, match="pbft"):
             PbftConfig(**wrong)
@@ -216,7 +216,7 @@ def test_a_replica_with_a_new_key_says_anew_that_it_has_left_its_view():
     assert [one.signature[:3] for one in said if one.kind is Kind.VIEW_CHANGE] == [b"new"] * 3
 
 
-def test_a_replica_that_lies_fills_no_memory():
+def test_a_byzantine_replica_cannot_exhaust_memory():
     """It may lead later views, and make up clients."""
     replica = replica_of()
     for number in range(1, 1000):

@@ -17,32 +17,32 @@ SEEDS_EACH = 11
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", ALL)
-def test_no_story_breaks_a_law(kind):
+def test_simulations_keep_all_invariants(kind):
     counts = [play_with(kind, seed).counts for seed in range(SEEDS_EACH)]
     for what, least in {"executed": 150, "answers": 40, "kills": 10, "views": 5, "restored": 2}.items():
         assert sum(one[what] for one in counts) > least, what
 
 
 @each(("kind", "seed"), sorted({*SEEDS.values(), *FOUND}))
-def test_no_story_that_has_found_a_defect_breaks_a_law(kind, seed):
+def test_regression_simulations_keep_all_invariants(kind, seed):
     play_with(kind, seed)
 
 
 @pytest.mark.parametrize("seed", FOUND_SHORT)
-def test_no_short_story_that_has_found_a_defect_breaks_a_law(seed):
+def test_short_regression_simulations_keep_all_invariants(seed):
     play_short(seed)
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("quarter", range(4))
-def test_no_short_story_of_twins_breaks_a_law(quarter, record_property):
+def test_short_simulations_with_twins_keep_all_invariants(quarter, record_property):
     executed = sum(play_short(seed).counts["executed"] for seed in range(quarter, 100_000, 4))
     record_property("soak", f"short, twins: 25,000 seeds, {executed:,} batches executed")
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_seven_replicas_stand_two_that_lie_in_different_ways(seed):
+def test_seven_replicas_tolerate_two_with_different_byzantine_faults(seed):
     rng = random.Random(seed)
     liars = {me: KINDS[rng.choice(list(KINDS))] for me in rng.sample(range(7), 2)}
     assert play(seed, liars, steps=6, config=SEVEN).counts["answers"] > 6
@@ -62,12 +62,12 @@ def test_two_liars_of_four_can_break_agreement():
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("kind", ALL)
-def test_no_story_of_many_breaks_a_law(kind, record_property):
+def test_many_simulations_keep_all_invariants(kind, record_property):
     executed = sum(play_with(kind, seed).counts["executed"] for seed in range(1000))
     record_property("soak", f"{kind}: 1,000 seeds, {executed:,} batches executed")
 
 
-def test_a_primary_whose_window_moves_first_waits_for_nobody():
+def test_a_primary_whose_window_moves_first_does_not_stall_requests():
     """One replica is silent, so all others are needed, and each checkpoint moves the window."""
     world = PbftWorld(1, {3: Liar}, msgspec.structs.replace(CONFIG, interval=1, batches_max=8))
     world.loss = 0
@@ -106,7 +106,7 @@ def test_a_request_that_the_next_primary_never_got_does_not_keep_its_view_from_w
     assert world.places.get(("ann", 1)) == (1 if told else None)
 
 
-def test_replicas_get_patient_in_a_slow_network():
+def test_replicas_make_progress_in_a_slow_network():
     """A message takes up to 2 s, and the first view that fails has lasted 0.3 s."""
     config = msgspec.structs.replace(CONFIG, timeout_ns_max=60 * SECOND, clock_ns_max=10 * SECOND)
     world = PbftWorld(1, {0: Liar}, config)

@@ -49,7 +49,7 @@ def write(node, actions):
     return node.written(writes[-1], node.now_ns) if writes else []
 
 
-def test_a_vote_is_given_when_it_is_written_and_once():
+def test_a_vote_is_granted_once_and_only_after_it_is_persisted():
     node = node_of(1, 1)
     asked = node.receive("b", AskVote(2, 2, 1, False), 0)
     assert said(asked) == []
@@ -63,7 +63,7 @@ def test_a_vote_is_given_when_it_is_written_and_once():
 
 
 @pytest.mark.parametrize(("last", "term", "is_granted"), [(1, 2, True), (9, 1, False), (3, 2, True), (0, 0, False)])
-def test_only_who_has_all_that_we_have_gets_the_vote(last, term, is_granted):
+def test_only_a_candidate_with_an_up_to_date_log_gets_a_vote(last, term, is_granted):
     """A log with a later term is more complete than one that is longer."""
     node = node_of(1, 1, 1) if last == 1 else node_of(1, 2, 2)
     actions = node.receive("b", AskVote(5, last, term, False), 0)
@@ -95,7 +95,7 @@ def test_entries_are_acknowledged_when_they_are_written():
     assert said(write(node, actions)) == [Appended(2, 7, 2, True)]
 
 
-def test_a_late_message_cuts_nothing():
+def test_a_late_message_does_not_truncate_the_log():
     node = node_of(1, 1, 1)
     entries = tuple(node.log.entries(1, 4))
     node.receive("b", Append(1, 0, 0, entries[:1], 3, 1), 0)
@@ -154,7 +154,7 @@ def test_a_vote_counts_in_its_term_only():
     assert node.role is Role.LEADER
 
 
-def test_who_follows_does_not_forget_its_vote():
+def test_a_follower_does_not_forget_its_vote():
     node = node_of(1, 1)
     write(node, node.receive("b", AskVote(2, 2, 1, False), 0))
     node.receive("b", Append(2, 9, 2, (), 0, 1), 0)
@@ -171,7 +171,7 @@ def test_learners_confirm_no_leader():
     assert EndRead(5, 1) in node.receive("c", Appended(1, 9, 1, True), node.now_ns)
 
 
-def test_who_does_not_belong_to_the_group_has_no_say():
+def test_a_node_outside_the_group_is_ignored():
     node = node_of()
     now_ns = node.due_ns
     node.pass_time(now_ns)
@@ -195,7 +195,7 @@ def test_a_leader_that_was_replaced_answers_no_reader():
     assert node.read(6, node.now_ns) == [EndRead(6, 0)]
 
 
-def test_an_answer_to_an_old_leader_confirms_none_that_leads_now():
+def test_a_reply_from_an_old_term_does_not_confirm_the_current_leader():
     """A node leads term 1, and then term 3. Another one hears only now what it said in term 1."""
     node = node_of()
     other = node_of(1, me="b")
@@ -214,7 +214,7 @@ def test_an_answer_to_an_old_leader_confirms_none_that_leads_now():
     assert not any(isinstance(one, EndRead) for one in node.read(5, node.now_ns))
 
 
-def test_a_leader_that_nobody_hears_stops_to_lead():
+def test_an_isolated_leader_steps_down():
     node = node_of()
     write(node, lead(node))
     while node.role is Role.LEADER:
@@ -222,7 +222,7 @@ def test_a_leader_that_nobody_hears_stops_to_lead():
         assert node.now_ns < 3 * 10**9
 
 
-def test_who_is_led_votes_for_nobody_and_begins_no_term():
+def test_a_follower_with_a_live_leader_neither_votes_nor_starts_a_term():
     node = node_of(1)
     node.receive("b", Append(1, 1, 1, (), 0, 1), 0)
     assert node.receive("c", AskVote(9, 1, 1, False), 1) == []
@@ -247,7 +247,7 @@ def test_a_group_changes_step_by_step():
         node.change(GROUP, node.now_ns)
 
 
-def test_messages_as_bytes():
+def test_raft_messages_round_trip_through_bytes():
     append = Append(1, 2, 1, (Entry(1, Kind.GROUP, b"x"),), 0, 1)
     chunk = SendChunk(1, 2, 1, GROUP, 0, b"", True, 7, 1)
     for message in (AskVote(1, 2, 3, True), append, chunk):
@@ -260,13 +260,13 @@ def test_messages_as_bytes():
                 decode(data[:at] + b"\xc1" + data[at + 1 :])
 
 
-def test_settings_that_make_no_sense():
+def test_invalid_raft_settings_are_refused():
     for wrong in ({"election_ns": 1}, {"heartbeat_ns": 0}, {"batches_max": 0}):
         with pytest.raises(UsageError, match="raft"):
             RaftConfig(**wrong)
 
 
-def test_who_is_to_leave_leads_until_that_is_final():
+def test_a_removed_leader_leads_until_its_removal_is_committed():
     """It has removed itself, and has entries that the others lack. They cannot lead without its vote, nor get it."""
     entries = (Entry(1, Kind.GROUP, encode_group(Group(("b",)))),)
     state = Durable(Snapshot(0, 0, Group(("a", "b")), b""), 1, "", entries)

@@ -15,7 +15,7 @@ SEEDS_BLIND = 100  # within so many, a story has to break a law where Raft promi
 
 
 @pytest.mark.parametrize("first", range(0, 300, 100))
-def test_no_story_breaks_a_law(first):
+def test_simulations_keep_all_invariants(first):
     counts = [play(seed).counts for seed in range(first, first + 100)]
     for what in ("final", "leaders", "kills", "reads", "groups", "snapshots"):
         assert sum(one[what] for one in counts) > 50, what
@@ -24,7 +24,7 @@ def test_no_story_breaks_a_law(first):
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("first", range(0, 10_000, 2500))
-def test_no_story_of_many_breaks_a_law(first, record_property):
+def test_many_simulations_keep_all_invariants(first, record_property):
     counts = [play(seed).counts for seed in range(first, first + 2500)]
     final, answers = (sum(one[what] for one in counts) for what in ("final", "answers"))
     slowest = max(one["recovery_ms"] for one in counts) * MS / SECOND
@@ -36,7 +36,7 @@ def test_no_story_of_many_breaks_a_law(first, record_property):
 
 
 @each("theme", OUTSIDE)
-def test_the_laws_see_what_raft_cannot_bear(theme):
+def test_invariants_detect_faults_that_raft_cannot_tolerate(theme):
     """A node with an old copy of its disk, two processes with one name, and nodes that go on after a failed write."""
     with pytest.raises(BrokenLawError):
         for seed in range(SEEDS_BLIND):
@@ -50,13 +50,13 @@ class ForgetfulStore(Store):
         return True
 
 
-def test_clients_see_what_takes_effect_twice():
+def test_the_linearizability_check_detects_a_request_applied_twice():
     with pytest.raises(BrokenLawError, match="linearizable: no order explains"):
         for seed in range(SEEDS_BLIND):
             play(seed, store=ForgetfulStore)
 
 
-def test_the_laws_see_a_log_that_is_never_cut():
+def test_invariants_detect_a_log_that_is_never_compacted():
     world = calm_world()
     world.entries_max = 10**9
     with pytest.raises(BrokenLawError, match="short log"):
@@ -72,7 +72,7 @@ def calm_world():
 
 
 @each("sleeps", [False, True])
-def test_a_leader_that_is_stopped_for_20_s_has_no_say_afterwards(sleeps):
+def test_a_leader_paused_for_20_s_loses_its_authority(sleeps):
     """Whether its clock goes on meanwhile, or not."""
     world = calm_world()
     old = world.leader()

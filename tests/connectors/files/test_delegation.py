@@ -8,7 +8,7 @@ from mrcore.connectors.files.delegation import Completed, Ended, LineageDelegato
 from mrcore.connectors.files.followed import Followed
 
 
-def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_path):
+def test_a_file_may_grow_before_its_reader_reports_completion(tmp_path):
     (tmp_path / "a.csv").write_text("at\n1\n")
     followed, twin, now_s = *[Followed((tmp_path,), 0.0, 0.0) for _ in range(2)], time.time() + 10
     (lineage,) = followed.look(now_s)
@@ -30,7 +30,7 @@ def test_a_file_grows_when_it_was_read_to_its_end_and_before_that_is_heard(tmp_p
         one.close()
 
 
-def test_a_file_is_renamed_before_its_reader_says_that_it_has_it(tmp_path):
+def test_a_file_renamed_before_its_reader_confirms_it_is_not_read_twice(tmp_path):
     (tmp_path / "a.log").write_text("1\n")
     followed = Followed((tmp_path / "*.log*",), 0.0, 0.0)
     now_s = time.time() + 10

@@ -50,7 +50,7 @@ def test_the_files_of_a_bounded_stream_are_those_of_a_batch_job_in_its_order(fol
         Followed((str(folder / "none"),), is_bounded=True).look(0)
 
 
-def test_a_file_counts_when_somebody_closed_it_or_when_it_does_not_change(folder: Path) -> None:
+def test_a_file_is_read_once_it_is_closed_or_stops_changing(folder: Path) -> None:
     stream = LineStream(folder)
     stream.run()
     with (folder / "slow").open("w") as file:
@@ -62,7 +62,7 @@ def test_a_file_counts_when_somebody_closed_it_or_when_it_does_not_change(folder
         assert stream.run(2) == ["slow: one", "slow: two"]
 
 
-def test_what_is_in_a_folder_when_it_is_first_seen_counts_at_once(folder: Path) -> None:
+def test_files_present_at_the_first_scan_are_read_at_once(folder: Path) -> None:
     """Else an old file would be read before a new one, whose rows would be late."""
     put(folder, "old")
     put(folder, "new", "sub/new", written_s=time.time())
@@ -91,7 +91,7 @@ def test_a_file_that_looks_like_the_past_of_another_one_is_read_again_after_a_cr
     assert stream.run_on() == []
 
 
-def test_files_that_somebody_is_still_making_do_not_count(folder: Path) -> None:
+def test_files_that_are_still_being_written_are_skipped(folder: Path) -> None:
     put(folder, ".hidden", "_temporary/0/part", "a.csv.tmp", "b.part", "a", "x/.y/z")
     stream = LineStream(folder)
     assert names(stream.run_on()) == ["a"]
@@ -156,7 +156,7 @@ def test_a_compressed_file_of_the_past_is_not_read_again(folder: Path) -> None:
     assert stream.run_on() == ["new.gz: x"]
 
 
-def test_links_and_other_things(folder: Path) -> None:
+def test_file_links_are_followed_and_special_files_are_not_read(folder: Path) -> None:
     put(folder, "d/f", "elsewhere/g")
     (folder / "d/link").symlink_to("../elsewhere/g")
     (folder / "d/folder").symlink_to("../elsewhere")
@@ -168,7 +168,7 @@ def test_links_and_other_things(folder: Path) -> None:
             LineStream(path).run()
 
 
-def test_what_the_system_had_no_room_to_tell_is_found_all_the_same(folder: Path) -> None:
+def test_files_are_found_after_the_inotify_queue_overflows(folder: Path) -> None:
     events_max = int(Path("/proc/sys/fs/inotify/max_queued_events").read_text())
     if events_max > 100_000:
         pytest.skip("so many events would take long")
@@ -199,7 +199,7 @@ def test_a_year_of_files_takes_a_few_kilobytes(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("on_gap", ["fail", "skip"])
-def test_what_happens_to_files_that_wait_without_a_descriptor(folder: Path, on_gap: str) -> None:
+def test_files_without_a_descriptor_are_tracked_through_renames_and_deletes(folder: Path, on_gap: str) -> None:
     put(folder, "a", "b", "c", "d", written_s=time.time())
     stream = LineStream(folder, descriptors=1, on_gap=on_gap)
     assert names(stream.run()) == ["a", "b", "c", "d"]

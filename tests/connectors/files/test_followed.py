@@ -18,7 +18,7 @@ def is_readable(stream: LineStream, seconds: float) -> bool:
     return bool(select.select([stream.followed.fileno()], [], [], seconds)[0])
 
 
-def test_a_descriptor_tells_of_new_bytes_and_new_files(tmp_path: Path) -> None:
+def test_a_descriptor_signals_new_bytes_and_new_files(tmp_path: Path) -> None:
     log = tmp_path / "log"
     log.touch()
     stream = LineStream(log, tmp_path)
@@ -33,7 +33,7 @@ def test_a_descriptor_tells_of_new_bytes_and_new_files(tmp_path: Path) -> None:
             assert stream.followed.clear() is is_new
 
 
-def test_a_stream_that_is_to_finish_reads_what_is_there(tmp_path: Path) -> None:
+def test_a_draining_stream_reads_the_available_data(tmp_path: Path) -> None:
     (tmp_path / "log").write_text("one\ntwo")
     (tmp_path / "in").mkdir()
     stream = LineStream(tmp_path / "log", tmp_path / "in")
@@ -48,7 +48,7 @@ def test_a_stream_that_is_to_finish_reads_what_is_there(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_rotated", [False, True])
-def test_a_log_that_was_to_finish_goes_on_where_it_was_after_a_restart(tmp_path: Path, is_rotated: bool) -> None:
+def test_a_drained_log_resumes_at_its_position_after_a_restart(tmp_path: Path, is_rotated: bool) -> None:
     log = tmp_path / "log"
     log.write_text("one\n")
     stream = LineStream(log)

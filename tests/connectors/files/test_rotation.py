@@ -87,7 +87,7 @@ def test_an_emptied_log_is_read_from_its_beginning(log: Path, text: str) -> None
 
 
 @pytest.mark.parametrize("is_stopped", [False, True])
-def test_what_was_not_read_before_a_log_was_emptied_is_read_in_its_copy(log: Path, is_stopped: bool) -> None:
+def test_unread_lines_of_a_truncated_log_are_read_from_its_copy(log: Path, is_stopped: bool) -> None:
     log.write_text("one\n")
     stream = LineStream(log)
     stream.run()
@@ -132,7 +132,7 @@ def test_a_deleted_log_is_read_to_its_end_and_then_its_successor(log: Path, is_s
     assert stream.run_on() == ["app.log: four"]
 
 
-def test_what_is_gone_is_an_error_that_names_both_places_or_is_counted(log: Path) -> None:
+def test_lost_data_is_counted_or_is_an_error_that_names_both_positions(log: Path) -> None:
     log.write_text("one\n")
     for how, stream in {gap: LineStream(log, on_gap=gap) for gap in ("fail", "skip")}.items():
         log.write_text("one\n")
@@ -206,9 +206,7 @@ def test_the_rest_of_a_log_that_was_compressed_is_read_in_the_compressed_file(lo
     assert stream.run_on() == []
 
 
-def test_all_that_a_log_was_rotated_into_is_known_as_long_as_it_is_there(
-    log: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_rotated_files_are_remembered_as_long_as_they_exist(log: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(known_files, "LAST_MAX", 3)
     log.write_text("0\n")
     stream = LineStream(log)

@@ -164,7 +164,9 @@ def test_each_line_of_the_files_of_a_folder_is_read_once(tmp_path: Path, seeds: 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lacking", ["watches", "times of birth"])
-def test_a_system_that_tells_less(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacking: str) -> None:
+def test_following_works_without_watches_or_birth_times(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lacking: str
+) -> None:
     """Network file systems and old kernels lack them."""
 
     def without_birth(file: bytes | int) -> list[int]:

@@ -47,7 +47,7 @@ def rotate(log, text=""):
 
 
 @pytest.mark.parametrize("has_leases", [True, False])
-def test_the_system_tells_who_writes(log, monkeypatch, has_leases):
+def test_the_kernel_reports_whether_a_file_has_writers(log, monkeypatch, has_leases):
     if not has_leases:
         monkeypatch.setattr(writers, "try_lease", lambda fd: Writer.UNKNOWN)
     with writer_of(log) as writer, open(log) as reader:
@@ -95,7 +95,7 @@ def test_a_log_is_a_partition_while_it_is_open(log, followed, has_leases, reques
 
 
 @pytest.mark.parametrize(("idle_s", "held_s"), [(None, 60), (3600, 3600), (5, 5)])
-def test_where_nobody_tells_of_writers_a_log_is_given_time(log, no_leases, idle_s, held_s):
+def test_without_leases_a_log_stays_open_for_a_grace_period(log, no_leases, idle_s, held_s):
     log.write_text("one\n")
     stream = LineStream(log.parent, idle_s=idle_s)
     assert texts(stream.run() + stream.run(held_s - 2)) == ["one"]
@@ -117,7 +117,7 @@ def test_a_log_that_is_opened_for_each_line_is_kept_until_it_is_idle(log):
     assert not stream.open
 
 
-def test_a_file_that_never_rests_is_read(tmp_path):
+def test_a_continuously_written_file_is_read(tmp_path):
     stream = LineStream(tmp_path)
     stream.run()
     with writer_of(tmp_path / "events") as writer:
@@ -188,7 +188,7 @@ def test_rotated_files_without_writers_cost_no_waiting(log):
     assert texts(stream.run()) == list("123456")
 
 
-def test_a_writer_that_kept_an_old_file_does_not_hide_those_behind_it(log):
+def test_a_writer_holding_an_old_file_does_not_hide_newer_files(log):
     with writer_of(log) as writer:
         writer.write(b"0\n")
         stream = LineStream(log)
@@ -205,7 +205,7 @@ def test_a_writer_that_kept_an_old_file_does_not_hide_those_behind_it(log):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("followed", FOLLOWED)
-def test_a_month_of_rotations_takes_no_more_than_a_week(log, followed, monkeypatch):
+def test_resource_use_does_not_grow_with_the_number_of_rotations(log, followed, monkeypatch):
     monkeypatch.setattr(known_files, "LAST_MAX", 4)
     log.write_text("0\n")
     stream = LineStream(log.parent / followed)
@@ -252,7 +252,7 @@ def test_a_copy_that_takes_long_is_not_read(log):
         assert stream.run_on() == []
 
 
-def test_a_log_that_comes_and_is_rotated_while_the_stream_is_stopped(log):
+def test_a_log_created_and_rotated_while_the_stream_is_stopped_is_read(log):
     log.with_name("app.log.1").write_text("of the past\n")
     stream = LineStream(log)
     stream.run()
@@ -264,7 +264,7 @@ def test_a_log_that_comes_and_is_rotated_while_the_stream_is_stopped(log):
     assert texts(stream.run()) == ["one", "two"]
 
 
-def test_more_rotated_logs_than_are_written_down_of_other_files(log, monkeypatch):
+def test_rotated_logs_beyond_the_limit_of_remembered_files_are_read_once(log, monkeypatch):
     monkeypatch.setattr(known_files, "LAST_MAX", 1)
     monkeypatch.setattr(known_files, "SLACK_NS", 0)
     log.write_text("0\n")

@@ -116,7 +116,7 @@ def test_a_stream_that_is_killed_counts_what_was_sent_once(tmp_path, monkeypatch
 @pytest.mark.slow
 @pytest.mark.parametrize("where", ["before", "behind"])
 @pytest.mark.parametrize("step", ["_publish", "_continue", "release"])
-def test_a_stream_that_dies_at_the_end_of_a_part(tmp_path, monkeypatch, step, where):
+def test_a_stream_recovers_from_a_crash_at_the_end_of_a_spool_part(tmp_path, monkeypatch, step, where):
     monkeypatch.setattr(spools, "PART_BYTES", 3000)
     sender = threading.Thread(target=send_once, args=(HERE, "a", objects(range(3000))))
     sender.start()
@@ -169,7 +169,7 @@ def test_csv_and_text_are_taken_too_and_faulty_lines_harm_no_others(tmp_path):
     assert rows_of(tmp_path / "words")[-2:] == ["a\t3", "b\t2"]
 
 
-def test_a_stream_that_stops_goes_on_with_what_was_sent(tmp_path, monkeypatch):
+def test_a_stopped_stream_resumes_with_the_spooled_lines(tmp_path, monkeypatch):
     monkeypatch.setattr(server, "PIECE_BYTES", 1000)
     for part in range(3):
         stream = start(mr.listen(HERE, spool="spool", schema=SCHEMA, rate="10KB"))  # so that some comes at the end
@@ -178,7 +178,7 @@ def test_a_stream_that_stops_goes_on_with_what_was_sent(tmp_path, monkeypatch):
     assert sum(json.loads(line)["s"] for line in rows_of(tmp_path / "out")) == sum(range(3000))
 
 
-def test_what_was_read_is_removed(tmp_path, monkeypatch):
+def test_consumed_spool_data_is_removed(tmp_path, monkeypatch):
     monkeypatch.setattr(spools, "PART_BYTES", 100)
     stream = start(mr.listen(HERE, spool="spool", schema=SCHEMA), snapshot="1ms")
     for number in range(10_000):
@@ -191,7 +191,7 @@ def test_what_was_read_is_removed(tmp_path, monkeypatch):
     assert list((tmp_path / "spool").glob("part-*")) == []
 
 
-def test_a_sender_hears_why_it_is_refused(monkeypatch):
+def test_a_refused_sender_receives_the_reason(monkeypatch):
     said = []
     monkeypatch.setattr(server, "_log", said.append)
     stream = start(mr.listen("tcp:127.0.0.1:0", spool="spool", schema=SCHEMA, connections=2, silence="400ms"))
@@ -239,7 +239,7 @@ def test_only_this_user_and_machine_may_send_unless_the_user_says_so(tmp_path, c
     assert "anyone who can reach this address can send" in capsys.readouterr().err
 
 
-def test_an_address_or_a_spool_that_somebody_has(tmp_path):
+def test_an_address_or_a_spool_in_use_is_refused(tmp_path):
     with socket.socket(socket.AF_UNIX) as other, socket.socket() as port:
         other.bind("s")
         other.listen()

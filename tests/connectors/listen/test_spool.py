@@ -28,7 +28,7 @@ def leave(spool: Spool) -> None:
 
 
 @pytest.mark.parametrize(("written", "lines"), [(0, 0), (3, 0), (4, 1), (11, 2), (12, 3)])
-def test_the_last_write_was_cut_off(tmp_path: Path, written: int, lines: int) -> None:
+def test_a_spool_recovers_from_a_torn_last_write(tmp_path: Path, written: int, lines: int) -> None:
     spool = open_spool(tmp_path)
     senders = Senders(spool)
     text = b"1,1\n2,2\n3,3\n"
@@ -56,7 +56,7 @@ def test_a_head_that_was_cut_off_is_written_again(tmp_path: Path) -> None:
     assert (tmp_path / "spool/part-000000000001.csv").read_bytes() == HEAD + b"1,1\n"
 
 
-def test_a_folder_of_others_and_a_damaged_file(tmp_path: Path) -> None:
+def test_a_foreign_folder_and_a_corrupt_spool_file_are_refused(tmp_path: Path) -> None:
     (tmp_path / "spool").mkdir()
     (tmp_path / "spool/letter").touch()
     with pytest.raises(OutputExistsError, match=r"not a spool .*: choose an empty or new directory"):

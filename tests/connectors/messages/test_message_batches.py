@@ -230,7 +230,7 @@ def recreate(logs):
         (lambda logs: logs.change(lambda lines: lines[:200]), "truncated .* 0 to 399 .* but .* has offsets 0 to 199"),
     ],
 )
-def test_messages_that_go_during_a_job_are_an_error(logs, tmp_path, change, error):
+def test_messages_that_expire_during_a_job_are_an_error(logs, tmp_path, change, error):
     logs.append(rows(400))
     with pytest.raises(mr.InputError, match=error):
         during_the_job(logs, lambda: change(logs)).write_jsonl(tmp_path / "out", executor=HERE)
@@ -320,7 +320,7 @@ def test_a_job_up_to_a_cut_has_the_rows_of_a_stream_that_began_late_and_was_rest
         mr.read_csv(tmp_path / "a.csv", follow=True).upto(cut)
 
 
-def test_a_cut_of_messages_and_files(logs, tmp_path):
+def test_a_cut_covers_both_messages_and_files(logs, tmp_path):
     logs.append(rows(5))
     path = tmp_path / "more.jsonl"
     path.write_text('{"n": 100}\n')

@@ -40,7 +40,7 @@ def as_csv(number, text):
 
 @pytest.mark.parametrize("metadata", [False, True])
 @pytest.mark.parametrize("form", ["jsonl", "csv"])
-def test_good_and_bad_messages_in_any_order(logs, got, state, form, metadata):
+def test_good_and_bad_messages_are_separated_in_any_order(logs, got, state, form, metadata):
     draw = random.Random(form)
     values = []
     rows = []
@@ -96,7 +96,7 @@ def test_no_short_message_disturbs_its_neighbours(logs, state, got, arguments, g
     assert {row["a"] for offset, row in zip(kept, got.rows, strict=True) if offset % 3 != 1} == {"x"}
 
 
-def test_a_bad_message_ends_the_stream_behind_the_rows_before_it(logs, got, state):
+def test_a_bad_message_ends_the_stream_after_the_rows_before_it(logs, got, state):
     logs.append([{"n": 0}, None, {"n": 2}, {"n": "three"}, {"n": 4}])
     dataset = mr.read_source(logs, schema={"n": int}, follow=True)
     with pytest.raises(mr.BadRecordError, match=r"source://logs/0, offset 3, column n: .*three.*skip_bad"):
@@ -174,7 +174,7 @@ def test_inferred_columns_are_kept_when_the_messages_change(logs, got, state):
         ([{"n": 1}], {}, r"select\('n'\), or state schema="),
     ],
 )
-def test_what_cannot_be_read_is_refused(logs, got, state, values, arguments, complaint):
+def test_an_unreadable_source_is_refused_before_state_is_created(logs, got, state, values, arguments, complaint):
     logs.append(values)
     with pytest.raises(mr.MrcoreError, match=complaint):
         got.start(mr.read_source(logs, follow=True, **arguments), state)

@@ -140,7 +140,7 @@ def test_a_running_stream_notices_a_new_log(logs, got, state, workers):
         stream.wait()
 
 
-def test_a_crash_behind_a_gap_needs_nothing_before_it(logs, got, state):
+def test_recovery_after_a_gap_needs_no_earlier_messages(logs, got, state):
     logs.append(rows(5))
     run_to(got, numbers(logs), state, [5]).stop()
     expire(logs)
@@ -150,7 +150,7 @@ def test_a_crash_behind_a_gap_needs_nothing_before_it(logs, got, state):
     assert got.column("n") == [0, 1, 2, 3, 4, 8, 9, 10]
 
 
-def test_messages_of_the_journal_that_have_expired(logs, got, state, capfd):
+def test_expired_journaled_messages_fail_recovery_unless_gaps_are_skipped(logs, got, state, capfd):
     logs.append(rows(15))
     crash(run_to(got, counts(logs), state, [15]), logs)
     logs.append(rows(15, 30))
@@ -162,7 +162,7 @@ def test_messages_of_the_journal_that_have_expired(logs, got, state, capfd):
     assert "has removed 12 of the messages of source://logs/0" in capfd.readouterr().err
 
 
-def test_a_log_of_the_journal_that_was_created_again(logs, got, state, capfd):
+def test_recovery_can_skip_journaled_messages_of_a_recreated_log(logs, got, state, capfd):
     logs.append(rows(15))
     crash(run_to(got, counts(logs), state, [15]), logs)
     logs.create()
@@ -177,7 +177,7 @@ def compact(logs, *offsets):
 
 
 @pytest.mark.parametrize("workers", [1, pytest.param(2, marks=pytest.mark.slow)])
-def test_replays_go_on_after_compaction(logs, got, state, capfd, monkeypatch, workers):
+def test_replays_continue_after_compaction(logs, got, state, capfd, monkeypatch, workers):
     monkeypatch.setattr("mrcore.streaming.epochs.ledger.HASTE_US", 1 << 40)
     options = {"snapshot": "1h", "executor": mr.Local(workers=workers)}
 
@@ -309,7 +309,7 @@ def test_an_empty_partition_that_holds_the_watermark_is_reported(logs, got, stat
     assert not got.rows
 
 
-def test_messages_and_files_in_one_stream(logs, got, state, tmp_path):
+def test_one_stream_reads_both_messages_and_files(logs, got, state, tmp_path):
     logs.append(rows(20))
     (tmp_path / "more.csv").write_text("n\n" + "".join(f"{number}\n" for number in range(10, 30)))
     timed = [one.with_time("n", unit="s") for one in (mr.read_csv(tmp_path / "more.csv", follow=True), numbers(logs))]

@@ -43,7 +43,7 @@ def test_wet_becomes_json_lines(shell):
 
 
 @pytest.mark.filterwarnings("ignore:Unclosed file:ResourceWarning")  # warcio's own
-def test_files_of_another_writer(here):
+def test_files_written_by_warcio_are_read(here):
     warcwriter = pytest.importorskip("warcio.warcwriter")
     texts = multilingual(40)[0]
     for name, version in ("a.warc.wet.gz", "1.0"), ("b.wet", "1.1"):

@@ -91,7 +91,7 @@ def test_bodies_are_decoded_whatever_the_header_says(coding, compress):
     )
 
 
-def test_chunks():
+def test_chunked_bodies_are_decoded_even_if_malformed():
     stated = [HTML, "transfer-encoding: Chunked"]
     first = b"%x;name=value\r\n%b\r\n" % (60, page()[:60])
     check_pages(
@@ -107,7 +107,7 @@ def test_chunks():
     )
 
 
-def test_charsets():
+def test_the_charset_is_detected_despite_stray_bytes_and_wrong_declarations():
     utf8 = [f"{HTML}; charset=utf-8"]
     stray = b"<!-- \xa9 -->"
     latin1 = "<meta charset=latin1>"
@@ -188,7 +188,7 @@ def test_a_url_may_be_longer_than_a_usual_header():
     assert extracted([response(page(), url, headers=[HTML]) for url in urls]) == dict.fromkeys(urls, FRENCH)
 
 
-def test_malformed_http_headers():
+def test_malformed_http_headers_are_tolerated():
     pytest.importorskip("resiliparse")
     headers = [
         b"HTTP/1.1 200 OK\nContent-Type: text/html\n\n",
@@ -221,7 +221,7 @@ def test_damaged_responses_never_end_the_job():
     assert len(extracted(records)) == len(records)
 
 
-def test_odd_texts_of_wet_files():
+def test_invalid_or_oversized_wet_texts_are_repaired_or_removed():
     texts = {"stray": b"caf\xe9 au lait", "other": RUSSIAN.encode("cp1251"), "huge": b"x" * (CONTENT_MAX + 1)}
     assert extracted([record("conversion", text, name) for name, text in texts.items()]) == {
         "stray": "caf\ufffd au lait",
@@ -252,7 +252,7 @@ def test_segments_are_joined_in_any_order():
         random.Random(seed).shuffle(records)
 
 
-def test_a_compressed_page_in_segments():
+def test_a_compressed_page_is_joined_from_its_segments():
     pytest.importorskip("resiliparse")
     content = f"HTTP/1.1 200 OK\r\n{HTML}\r\nContent-Encoding: gzip\r\n\r\n".encode() + gzip.compress(page())
     assert extracted(segmented("a", [content[:9], content[9:90], content[90:]], "response")) == {"a": FRENCH}

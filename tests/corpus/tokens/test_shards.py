@@ -93,13 +93,13 @@ def test_shards_end_with_the_document_that_fills_them_for_any_tasks(tokenizer, s
     assert all(texts[int(name)].encode() == bytes(ids[:-1]) for shard in shards_in("one") for ids, name, *_ in shard)
 
 
-def test_a_document_that_is_larger_than_a_block(tokenizer):
+def test_a_document_larger_than_a_block_is_tokenized_whole(tokenizer):
     texts = ["a", "word " * 200_000, "b"]
     mr.read_jsonl(write_corpus("in", texts, files=1)).write_tokens("out", tokenizer, shard_tokens=5, executor=INLINE)
     assert texts_in("out") == texts and [len(shard) for shard in shards_in("out")] == [2, 1]
 
 
-def test_one_file_for_nanogpt(shell, here, tokenizer):
+def test_tokenize_writes_a_single_file_for_nanogpt(shell, here, tokenizer):
     write_corpus("in", ["ab", "", "c"])
     words = "tokenize", "--tokenizer", tokenizer, "in", "-o"
     assert shell.run(*words, "train.bin", "--bos", "!", "--report", "why").status == 0
@@ -126,7 +126,7 @@ def test_any_documents_can_be_tokenized(shell, tokenizer):
     assert texts_in("cut") == ["a\nb", "c"]
 
 
-def test_no_document_makes_no_shard(shell, tokenizer):
+def test_an_empty_corpus_gives_no_shards(shell, tokenizer):
     done = shell.run("tokenize", "--tokenizer", tokenizer, write_corpus("in", ["", ""]), "-o", "out")
     assert b"no token shard" in done.err and shards_in("out") == [] and len(listed("out")) == 2
     assert os.path.exists("out/_SUCCESS")
@@ -146,7 +146,7 @@ def test_no_document_makes_no_shard(shell, tokenizer):
         ("", 2, "--tokenizer"),
     ],
 )
-def test_errors(shell, here, tokenizer, words, status, said):
+def test_tokenize_refuses_bad_input_and_leaves_no_output(shell, here, tokenizer, words, status, said):
     write_tokenizer("wide", entries=65_537 if "wide" in words else 257)
     write_tokenizer("bare", eos=None)
     done = shell.run("tokenize", *words.split(), write_corpus("in", ["a", "b", "c"]), "-o", "out")
@@ -170,7 +170,7 @@ def test_the_manifest_covers_all_files_of_a_shard(shell, here, tokenizer):
 
 @pytest.mark.slow  # it downloads the tokenizers
 @pytest.mark.parametrize(("name", "eos"), [("openai-community/gpt2", END), ("google-t5/t5-small", "</s>")])
-def test_published_tokenizers(name, eos):
+def test_published_tokenizers_give_the_ids_of_their_library(name, eos):
     tokenizers = pytest.importorskip("tokenizers")
     texts = [*multilingual(8)[0], f"one {eos} two"]
     mr.read_jsonl(write_corpus("in", texts)).write_tokens("out", name, eos=eos, executor=INLINE)

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.usefixtures("here")
 
 
 @pytest.mark.slow  # it downloads the tokenizer
-def test_gpt2(shell, here):
+def test_gpt2_token_counts_match_the_tokenizers_library(shell, here):
     tokenizers = pytest.importorskip("tokenizers")
     name = "openai-community/gpt2"
     texts = ["Hello world", "", "中文 \U0001f600 " * 900]

@@ -153,7 +153,7 @@ CASES = {  # what the error says: what meets it, what follows the advice, and it
 
 
 @pytest.mark.parametrize("advice", CASES)
-def test_the_advice_works(advice, monkeypatch):
+def test_following_the_advice_of_an_error_gives_the_right_rows(advice, monkeypatch):
     monkeypatch.setattr("mrcore.plan.physical.lower.FLAT_MAPS_MAX", 10)
     monkeypatch.setattr("mrcore.engine.expr.expressions.CALLS_MAX", 400)
     refused, followed, wanted = CASES[advice]

@@ -329,7 +329,7 @@ def test_the_tables_have_every_parameter():
         ("int", "df.with_columns(z=pl.lit(0.7, pl.Float32), y=pl.lit('12', pl.Int8), x=pl.lit(1.5, pl.Decimal(7, 2)))"),
     ],
 )
-def test_calls_that_work_as_in_polars(kind, call):
+def test_accepted_calls_give_the_results_of_polars(kind, call):
     assert result_of(mr, kind, call) == result_of(polars, kind, call)
 
 
@@ -346,7 +346,7 @@ def test_calls_that_work_as_in_polars(kind, call):
         "pl.lit('x', pl.Int64)",
     ],
 )
-def test_calls_that_are_refused(call):
+def test_unsupported_calls_are_usage_errors(call):
     with pytest.raises(mr.UsageError):
         result_of(mr, "int", call)
 

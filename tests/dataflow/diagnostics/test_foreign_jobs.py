@@ -62,17 +62,17 @@ def refusal(tmp_path, monkeypatch):
 
 
 @each("name", FILES)
-def test_a_file_is_told_what_it_is(refusal, name):
+def test_the_error_for_a_foreign_job_file_names_its_kind(refusal, name):
     text, said = FILES[name]
     assert said in refusal(name, text)
 
 
-def test_a_named_class_is_told_before_it_is_made(refusal):
+def test_a_foreign_class_is_refused_before_it_is_instantiated(refusal):
     text = "import mrcore as mr\nclass A(mr.MapReduce): ...\nclass B:\n def __init__(s, args): ...\n def mapper(s): ..."
     assert "B is not derived from mr.MapReduce" in refusal("named", text, ":B")
 
 
-def test_a_class_or_an_object_in_a_program_is_told_its_base():
+def test_the_error_for_a_foreign_class_or_object_names_its_base():
     base = type("MRJob", (), {"__module__": "mrjob.job", "mapper": None, "combiner": None, "steps": None})
     count = type("Count", (base,), {"mapper": None})
     said = r"Count is derived from mrjob's MRJob, .* change mapper\(\) to map\(self, record, ctx\);"

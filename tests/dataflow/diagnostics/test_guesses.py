@@ -144,13 +144,13 @@ def test_no_wrong_argument_ends_in_an_error_of_python(rows, kind, tmp_path):
         ("mr.read_csv(rows.plan.paths, header=None)", "header=False"),
     ],
 )
-def test_what_means_something_else_elsewhere_gets_a_warning_at_the_users_line(rows, guess, said):
+def test_a_call_that_differs_in_other_libraries_warns_at_the_users_line(rows, guess, said):
     with pytest.warns(UserWarning, match=re.escape(said)) as caught:
         eval(compile(guess, "mine.py", "eval"))
     assert [one.filename for one in caught] == ["mine.py"]
 
 
-def test_what_is_meant_gets_no_warning(rows):
+def test_unambiguous_calls_get_no_warning(rows):
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         made = rows.with_columns(w="text", x=mr.lit("v"), y=c("v").is_in([None]), z=mr.coalesce(c("key"), "none"))

@@ -105,7 +105,7 @@ def test_map_combine_and_teardown_may_return_a_pair_and_its_key_may_be_a_tuple(r
     ("returned", "note"),
     [(lambda key: (key.upper(), key), "returned a tuple"), (lambda key: {key: 1}, "returned a dict")],
 )
-def test_what_may_be_meant_as_several_elements_is_flattened_with_a_note(run, capsys, returned, note):
+def test_an_ambiguous_reduce_result_is_flattened_with_a_note(run, capsys, returned, note):
     class Job(Words):
         def reduce(self, key, values, ctx):
             return returned(key)

@@ -50,7 +50,7 @@ def test_a_group_that_is_taken_for_a_list_says_how_to_make_one(function):
 
 
 @pytest.mark.parametrize("dataset", [PAIRS, PAIRS.values(), PAIRS.keys().map(len)])
-def test_stats_of_what_is_no_text_names_describe(dataset):
+def test_stats_on_data_other_than_text_suggests_describe(dataset):
     with pytest.raises(mr.MrcoreError, match=r"stats\(\) measures texts.*describe\(\)"):
         dataset.stats(executor=mr.Inline())
 

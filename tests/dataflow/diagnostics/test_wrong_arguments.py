@@ -42,7 +42,7 @@ CALLS = {
 
 
 @pytest.mark.parametrize("name", CALLS)
-def test_it_is_said_which(tmp_path, name):
+def test_a_wrong_argument_is_a_usage_error(tmp_path, name):
     (tmp_path / "in").write_text("a\n")
     with pytest.raises(mr.UsageError):
         CALLS[name](tmp_path / "in")

@@ -53,7 +53,7 @@ def test_cheap_datasets_show_their_rows(make, rows):
     assert table(make())[0] == rows
 
 
-def test_what_may_be_expensive_shows_columns_and_what_to_call(monkeypatch):
+def test_an_expensive_dataset_shows_its_columns_and_a_hint_without_running(monkeypatch):
     rows = mr.read_csv("x.csv")
     called = []
     none = "no job has run: take(5) gives the first rows"
@@ -165,7 +165,7 @@ def test_a_notebook_gets_the_failed_line_first():
 
 @pytest.mark.slow
 @pytest.mark.skipif(not all(map(importlib.util.find_spec, ("nbclient", "ipykernel"))), reason="needs Jupyter")
-def test_in_a_kernel():
+def test_notebook_display_works_in_a_real_kernel():
     cells = [
         "import mrcore as mr, mrcore.dataflow.starting as s\ns.PROGRESS_AFTER_S = 0\n"
         "mr.read_text('x.txt').words().top(1)",

@@ -27,7 +27,7 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
-def test_the_first_rows_of_files(folder):
+def test_a_preview_shows_the_first_rows_of_files(folder):
     assert repr(mr.read_csv("x.csv").limit(2)).splitlines() == [
         f"{PARENT}.limit(2)>",
         "k    t       v",
@@ -49,7 +49,7 @@ def test_the_first_rows_of_files(folder):
     assert shown == shown[:1] * 4
 
 
-def test_steps_of_ours_are_taken():
+def test_a_preview_applies_built_in_steps():
     rows = mr.read_csv("x.csv").where(mr.col("k") > 70).select("k", w=mr.col("v") * 8)
     assert repr(rows).splitlines()[3:5] == ["71   71.0", "72   72.0"]
     assert repr(rows.where(mr.col("k") > 900)).splitlines()[-1] == "no row in the first 64 KiB"
@@ -74,12 +74,12 @@ def test_steps_of_ours_are_taken():
         lambda rows: rows.cache(),
     ],
 )
-def test_what_needs_a_job_has_columns_alone(make):
+def test_a_preview_that_needs_a_job_shows_only_columns(make):
     lines = repr(make(mr.read_csv("x.csv"))).splitlines()
     assert len(lines) == 4 and lines[-1] == "no job has run: take(5) gives the first rows"
 
 
-def test_what_is_wrong_is_left_to_the_job(folder):
+def test_a_preview_does_not_raise_for_bad_or_missing_input(folder):
     rows = mr.read_csv("x.csv")
     (folder / "x.csv").write_text("k,t,v\nx,1,2\n")
     assert repr(rows).endswith("take(5) gives the first rows")
@@ -87,13 +87,13 @@ def test_what_is_wrong_is_left_to_the_job(folder):
     assert repr(rows).endswith("take(5) gives the first rows")
 
 
-def test_long_and_many_values(folder):
+def test_a_preview_truncates_long_values_and_extra_columns(folder):
     (folder / "y.csv").write_text(",".join(f"c{n}" for n in range(30)) + "\n" + ",".join(["x" * 99] * 30) + "\n")
     lines = repr(mr.read_csv("y.csv")).splitlines()
     assert lines[-1] == "and 18 more columns" and lines[3].split() == ["x" * 29 + "…"] * 12
 
 
-def test_notebooks():
+def test_an_html_preview_shows_types_and_escapes_values():
     shown = mr.read_csv("x.csv")._repr_html_()
     assert "<th>k<br><small>int</small></th>" in shown and "<td>&lt;b&gt;0\\n</td>" in shown
     assert html.escape("read_csv('x.csv')") in shown

@@ -52,7 +52,7 @@ def test_text_is_cut_before_columns_are_left_out():
     assert fit_table(cells, 23, whole=[1]) == ["name", "日本語", "a", "and 2 more columns: n,…"]
 
 
-def test_a_terminal_without_unicode(monkeypatch):
+def test_a_terminal_without_unicode_gets_escaped_text(monkeypatch):
     monkeypatch.setattr("sys.stdout", io.TextIOWrapper(io.BytesIO(), "ascii"))
     assert fit_table([["é" * 9]], 13) == ["\\xe9\\xe9\\xe9~"]
 

@@ -38,11 +38,11 @@ def test_a_reader_takes_types_with_parameters(path):
         ("ids", mr.List(mr.String), ["1"]),
     ],
 )
-def test_cast_takes_them(path, column, kind, value):
+def test_cast_takes_types_with_parameters(path, column, kind, value):
     assert mr.read_jsonl(path).select(mr.col(column).cast(kind)).collect(mr.Inline()) == [{column: value}]
 
 
-def test_named_takes_them():
+def test_named_takes_types_with_parameters():
     assert mr.from_items([Decimal(2)]).named(price=mr.Decimal(9, 1)).collect(mr.Inline()) == [{"price": Decimal("2.0")}]
 
 
@@ -60,7 +60,7 @@ def test_named_takes_them():
         ("mr.from_items([1]).named(a=[int])", "unknown type"),
     ],
 )
-def test_what_mrcore_lacks_is_explained(code, said):
+def test_unsupported_data_types_are_explained(code, said):
     with pytest.raises(mr.UsageError) as error:
         eval(code)
     assert said in str(error.value)

@@ -73,7 +73,7 @@ def test_a_projection_keeps_the_dotted_names(read, step):
 
 
 @pytest.mark.parametrize("windows", [mr.Tumbling("1h"), mr.Sessions("1h")], ids=repr)
-def test_windows_behind_a_join_read_fields(read, windows):
+def test_windows_after_a_join_read_fields(read, windows):
     rows = read({"k": 1, "x": 0, "ts": "2026-01-01T00:00:00", "u": {"c": "a", "n": 2}})
     table = mr.from_dict({"k": [1], "w": [5]})
     for timed in (rows.join(table, "k").with_time("ts"), rows.with_time("ts").join(table, "k")):

@@ -28,7 +28,7 @@ def test_methods_agree_with_polars():
     assert results(mr).collect(HERE) == results(pl).to_dicts()
 
 
-def test_it_is_a_timedelta():
+def test_a_duration_behaves_like_a_timedelta():
     hour = mr.duration(hours=1)
     assert datetime(2026, 1, 1) + hour == hour + datetime(2026, 1, 1) == datetime(2026, 1, 1, 1)
     assert hour / mr.duration(minutes=30) == 2

@@ -19,7 +19,7 @@ def rows(tmp_path):
 
 
 @pytest.mark.parametrize("first", [col("tags").first(), mr.first("tags")])
-def test_a_table_of_the_first_lists(rows, first):
+def test_first_of_a_list_column_converts_to_arrow(rows, first):
     assert rows.agg(tags=first).to_arrow(mr.Inline()).to_pylist() == [{"tags": [1, None]}]
     groups = rows.group_by("k").agg(tags=first).sort("k").to_arrow(mr.Inline())
     assert groups.to_pylist() == [{"k": 1, "tags": [1, None]}, {"k": 2, "tags": None}]

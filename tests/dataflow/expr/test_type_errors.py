@@ -190,7 +190,7 @@ def test_the_innermost_faulty_call_is_shown_and_corrected(rows, code, corrected)
         ),
     ],
 )
-def test_other_ways_to_a_type_error(rows, code, start):
+def test_type_errors_from_other_call_forms_have_clear_messages(rows, code, start):
     assert message_of(code, rows).startswith(start)
 
 

@@ -220,7 +220,7 @@ def test_top_k_keeps_stored_types():
     assert lists.to_arrow(executor=HERE).schema.types[1:] == list(map(pa.list_, types))
 
 
-def test_top_k_beside_other_methods():
+def test_top_k_combines_with_other_methods():
     rows = mr.from_dict({"k": [1] * 4, "v": [1, None, 3, 2]})
     groups = rows.group_by("k").agg(a=v.drop_nulls().top_k(), b=v.top_k(2).sum(), c=v.top_k().len(), d=mr.top_k(-v, 1))
     assert groups.collect(HERE) == [{"k": 1, "a": [3, 2, 1], "b": 5, "c": 4, "d": [-1]}]
@@ -233,7 +233,7 @@ def test_top_k_beside_other_methods():
 @pytest.mark.parametrize(
     ("method", "hours"), [("sum", 9), ("mean", 3), ("median", 3), ("min", 1), ("max", 5), ("std", 2), ("var", None)]
 )
-def test_statistics_of_durations(method, hours):
+def test_statistics_work_on_durations(method, hours):
     rows = mr.from_dict({"v": [HOUR, None, 3 * HOUR, 5 * HOUR]})
     assert getattr(rows, method)().collect(HERE) == [{"v": hours and hours * HOUR}]
 
@@ -243,7 +243,7 @@ def test_durations_are_described_in_seconds():
     assert {"statistic": "mean", "v": 7200.0} in summary
 
 
-def test_statistics_of_truth_values_in_text(tmp_path):
+def test_statistics_work_on_booleans_stored_as_text(tmp_path):
     (tmp_path / "rows.csv").write_text("k,paid\na,true\na,false\n")
     rows = mr.read_csv(tmp_path / "rows.csv")
     assert rows.mean().collect(HERE) == [{"k": None, "paid": 0.5}]

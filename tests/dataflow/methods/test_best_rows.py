@@ -34,7 +34,7 @@ def rows(tmp_path, monkeypatch):
         (("v",), (("t", True), ("n", False)), 700),
     ],
 )
-def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
+def test_each_tier_finds_the_same_top_rows(rows, by, order, limit, monkeypatch):
     names = [name for name, _ in order]
     descending = [descends for _, descends in order]
     places = [(NAMES.index(name), descends) for name, descends in order]
@@ -50,7 +50,7 @@ def test_each_tier_finds_the_same(rows, by, order, limit, monkeypatch):
     assert list(found.write_csv("functions.csv", single=True, executor=HERE).read()) == wanted
 
 
-def test_native_code_writes_them(rows, monkeypatch):
+def test_native_code_writes_the_top_rows(rows, monkeypatch):
     done = []
     write = reduce_task.write_merged
 
@@ -67,7 +67,7 @@ def test_native_code_writes_them(rows, monkeypatch):
     )
 
 
-def test_behind_groups_and_before_them(rows):
+def test_top_works_before_and_after_an_aggregation(rows):
     counts = mr.read_jsonl("rows.jsonl").group_by("g", "v").agg(n=mr.count())
     most = counts.group_by("g").top(1, "n", "v")
     assert [row["g"] for row in most.collect(HERE)] == [None, "x", "y\0", "é"]
@@ -89,6 +89,6 @@ def test_behind_groups_and_before_them(rows):
         ((3, "w"), "no column 'w'"),
     ],
 )
-def test_what_makes_no_sense_is_refused(rows, arguments, said):
+def test_invalid_top_arguments_are_refused(rows, arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.read_jsonl("rows.jsonl").group_by("g").top(*arguments)

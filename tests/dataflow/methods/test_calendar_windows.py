@@ -183,7 +183,7 @@ def test_a_month_closes_at_its_end_and_not_before():
     assert [row["window_end"] for row in driver.rows()] == [datetime(2024, 3, 1)]
 
 
-def test_a_stream_does_not_go_on_with_other_months(tmp_path):
+def test_a_stream_does_not_resume_with_other_months(tmp_path):
     write(tmp_path, 9)
 
     def submit(windows):

@@ -54,7 +54,7 @@ def values(rows):
     return [tuple(row.values()) for row in rows.collect(INLINE)]
 
 
-def test_words_counts_and_indexes_by_document(documents):
+def test_words_are_counted_and_indexed_by_document(documents):
     words = documents.words("text", by="id", **HOW)
     assert words.take(1, INLINE) == [dict(zip(("id", "word"), WORDS[0], strict=True))]
     assert values(words) == WORDS
@@ -67,7 +67,7 @@ def test_words_counts_and_indexes_by_document(documents):
     assert values(documents.words("text", **HOW).count()) == sorted(Counter(word for _, word in WORDS).items())
 
 
-def test_ngrams_by_several_columns(documents):
+def test_ngrams_are_grouped_by_several_columns(documents):
     wanted = [
         (one["lang"], one["id"], " ".join(pair))
         for one in DOCUMENTS
@@ -90,7 +90,7 @@ def test_tf_idf_is_native(folder):
     assert "python" not in plan
 
 
-def test_nested_columns_and_filtered_lines(tmp_path):
+def test_words_by_document_work_on_nested_columns_and_filtered_lines(tmp_path):
     (tmp_path / "a.jsonl").write_text('{"user": {"id": 1}, "post": {"text": "a b a"}}\n{"user": {"id": 2}}\n')
     counts = mr.read_jsonl(tmp_path / "a.jsonl").words("post.text", by="user.id").count()
     assert counts.collect(INLINE) == [{"user.id": 1, "word": "a", "count": 2}, {"user.id": 1, "word": "b", "count": 1}]

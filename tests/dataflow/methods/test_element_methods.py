@@ -109,7 +109,7 @@ SHUFFLED = {
 
 
 @pytest.mark.parametrize("chain", SHUFFLED.values(), ids=SHUFFLED)
-def test_ties_and_folds_follow_the_order_of_collect_also_behind_a_shuffle(chain, words, rows, several_partitions):
+def test_ties_and_folds_follow_the_order_of_collect_also_after_a_shuffle(chain, words, rows, several_partitions):
     pairs = eval(chain)
     expected = pairs.collect(HERE)
     assert pairs.sort(key=second, reverse=True).collect(HERE) == sorted(expected, key=second, reverse=True)
@@ -126,7 +126,7 @@ def test_ties_and_folds_follow_the_order_of_collect_also_behind_a_shuffle(chain,
     assert results[2].elements == list(enumerate(expected))
 
 
-def test_a_shuffle_behind_a_sort_is_not_skipped(words):
+def test_a_shuffle_after_a_sort_is_not_skipped(words):
     counts = words.count()
     again = counts.sort(key=second).filter(bool).reduce_by_key(mr.Sum())
     assert again.collect(HERE) == counts.collect(HERE)
@@ -159,7 +159,7 @@ def test_a_sort_of_lines_in_python_has_part_files_too(words, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_killed_job_resumes_behind_the_parts_of_a_sort(tmp_path):
+def test_a_killed_job_resumes_after_the_parts_of_a_sort(tmp_path):
     program = """if True:
         import os, signal, mrcore as mr
         driver = os.getpid()
@@ -258,7 +258,7 @@ def test_keys_that_can_never_match_fail_the_join():
 # ---- pairs and folds
 
 
-def test_the_parts_of_pairs():
+def test_key_and_value_methods_operate_on_pairs():
     pairs = mr.from_items([("a", 2), ["b", 0]])
     assert pairs.keys().collect(HERE) == ["a", "b"]
     assert pairs.map_values(str).values().collect(HERE) == ["2", "0"]
@@ -289,7 +289,7 @@ def test_statistics_of_columns_are_still_rows(rows, words):
     assert words.count().max().columns == ["word", "count"]
 
 
-def test_a_fold_of_nothing():
+def test_a_fold_of_an_empty_dataset_needs_a_default_or_a_zero():
     nothing = mr.from_items([1]).filter(operator.not_)
     with pytest.raises(ValueError, match=r"reduce\(\) of an empty dataset.*default="):
         nothing.reduce(operator.add, executor=HERE)

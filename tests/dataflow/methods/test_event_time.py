@@ -58,7 +58,7 @@ def wanted(files, windows, disorder, grace):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
 @pytest.mark.parametrize(("disorder", "grace"), [(5, 0), (5, 9), (100, 0)])
-def test_windows_of_files(events, tmp_path, windows, disorder, grace):
+def test_windows_over_files_match_the_reference(events, tmp_path, windows, disorder, grace):
     folder, files = events
     rows = mr.read_csv(folder).with_time("ts", unit="ms", disorder=f"{disorder}ms")
     groups = rows.window(windows, grace=f"{grace}ms").group_by("user")
@@ -73,7 +73,7 @@ def test_windows_of_files(events, tmp_path, windows, disorder, grace):
 
 
 @pytest.mark.slow
-def test_many_windows_of_few_groups_in_little_memory(tmp_path):
+def test_many_windows_of_few_groups_fit_in_little_memory(tmp_path):
     lines = [f"{time},{time % 700},{time % 9}\n" for time in range(20_000)]
     (tmp_path / "x.csv").write_text("ts,user,v\n" + "".join(lines))
     rows = mr.read_csv(tmp_path / "x.csv").with_time("ts", unit="ms", disorder=None)
@@ -106,7 +106,7 @@ def test_first_and_last_are_those_of_the_input_and_not_of_time(events):
     assert [(row["first"], row["last"]) for row in found] == [(row["all"][0], row["all"][-1]) for row in wanted]
 
 
-def test_steps_between_time_and_window(events):
+def test_event_time_survives_steps_between_with_time_and_window(events):
     rows = mr.read_csv(events[0]).with_time("ts", unit="ms", disorder="5ms")
     some = rows.where(mr.col("user") == "a").select("v", twice=mr.col("v") * 2).with_columns(more=mr.col("twice") + 1)
     found = some.window(mr.Tumbling("10ms")).agg(total=mr.sum("more"), n=mr.count()).collect(mr.Inline())
@@ -119,7 +119,7 @@ def test_steps_between_time_and_window(events):
 
 
 @pytest.mark.parametrize("windows", WINDOWS, ids=repr)
-def test_functions_before_and_no_disorder(events, windows):
+def test_windows_work_after_functions_and_without_a_disorder_bound(events, windows):
     folder, files = events
     rows = mr.read_csv(folder).map(lambda row: (row["ts"], row["user"], row["v"])).named(ts=int, user=str, v=int)
     for disorder in (5, None):
@@ -128,7 +128,7 @@ def test_functions_before_and_no_disorder(events, windows):
         assert found == wanted(files, windows, 10**6 if disorder is None else disorder, 0)[0]
 
 
-def test_times_as_text_or_dates(tmp_path):
+def test_event_times_may_be_text_or_dates(tmp_path):
     lines = ("ts,day", "2026-03-01T10:00:01Z,2026-03-01", "soon,", "2026-03-01 10:00:12.5,2026-03-02", "")
     (tmp_path / "x.csv").write_text("\n".join(lines))
     rows = mr.read_csv(tmp_path / "x.csv", types={"day": "date"})
@@ -145,7 +145,7 @@ def test_a_second_has_a_million_microseconds(tmp_path):
     assert [row["n"] for row in rows.window(mr.Tumbling("1s")).agg(n=mr.count()).collect(mr.Inline())] == [2, 2, 1]
 
 
-def test_calendar_days(tmp_path):
+def test_daily_windows_follow_the_calendar_of_their_zone(tmp_path):
     times = [datetime.datetime(2026, 3, 29, hour, tzinfo=datetime.UTC) for hour in (1, 21, 23)]
     write(tmp_path, {"a": [(time.timestamp(), "x") for time in times]})
     rows = mr.read_csv(tmp_path).with_time("ts", unit="s")
@@ -156,7 +156,7 @@ def test_calendar_days(tmp_path):
     ]
 
 
-def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
+def test_untimed_rows_are_counted_and_far_future_rows_make_no_others_late(tmp_path, capfd):
     (tmp_path / "x.csv").write_text("ts,v\n1000,1\n,2\n4102444800000,3\n2000,4\n")
     rows = mr.read_csv(tmp_path / "x.csv").with_time("ts", unit="ms").window(mr.Tumbling("1s")).agg(v=mr.sum("v"))
     assert [row["v"] for row in rows.collect(mr.Inline())] == [1, 4, 3]
@@ -192,7 +192,7 @@ def test_rows_without_a_time_or_far_in_the_future(tmp_path, capfd):
         ),
     ],
 )
-def test_what_is_refused(events, make, message):
+def test_invalid_event_time_arguments_are_refused(events, make, message):
     with pytest.raises(mr.UsageError, match=message):
         make(mr.read_csv(events[0]))
 
@@ -223,7 +223,7 @@ def test_rows_with_several_readers_know_their_files(events):
     assert [one.elements for one in found] == [one.collect(mr.Inline()) for one in two]
 
 
-def test_columns_that_are_called_as_ours(tmp_path, events):
+def test_window_columns_can_be_the_input_of_another_window(tmp_path, events):
     made = mr.read_csv(events[0]).with_time("ts", unit="ms").window(mr.Tumbling("10ms")).agg(n=mr.count())
     made.write_csv(tmp_path / "minutes", executor=mr.Inline())
     again = mr.read_csv(tmp_path / "minutes").with_time("window_start", disorder=None).window(mr.Tumbling("100ms"))
@@ -241,7 +241,7 @@ DAYS = mr.Tumbling("7d"), mr.Tumbling("1d", zone="Asia/Tokyo"), mr.Sessions("3d"
 
 
 @pytest.mark.parametrize("windows", DAYS, ids=repr)
-def test_the_first_and_the_last_day(tmp_path, windows):
+def test_windows_cover_the_minimum_and_maximum_dates(tmp_path, windows):
     (tmp_path / "x.csv").write_text("day\n0001-01-01\n2026-01-01\n9999-12-31\n")
     rows = mr.read_csv(tmp_path / "x.csv", types={"day": "date"}).with_time("day", disorder=None)
     found = rows.window(windows).agg(n=mr.count()).collect(mr.Inline())
@@ -256,14 +256,14 @@ def test_rows_of_a_session_stay_in_the_order_of_their_file(tmp_path):
     assert (row["first"], row["all"]) == ("x", ["x", "y", "z"])
 
 
-def test_times_of_rows_whose_types_nobody_knows():
+def test_event_time_works_on_untyped_rows():
     days = [datetime.date(2026, 1, 1), datetime.datetime(2026, 1, 1, 12), "2026-01-01T13:00:00", None]
     rows = mr.from_items(days).map(lambda day: {"ts": day}).with_time("ts", disorder=None)
     (row,) = rows.window(mr.Tumbling("1d")).agg(n=mr.count()).collect(mr.Inline())
     assert (row["n"], row["window_start"]) == (3, datetime.datetime(2026, 1, 1))
 
 
-def test_keys_that_are_computed_and_late_rows_are_told(events, capfd):
+def test_windows_accept_computed_keys_and_report_late_rows(events, capfd):
     rows = mr.read_csv(events[0]).with_time("ts", unit="ms", disorder="5ms").window(mr.Tumbling("10ms"))
     found = rows.group_by("user", even=mr.col("v") % 2 == 0).agg(n=mr.count()).collect()
     assert sum(row["n"] for row in found) == sum(row["n"] for row in rows.agg(n=mr.count()).collect())

@@ -257,7 +257,7 @@ def test_decimals_stay_numbers(tmp_path):
         "rows.filter(m.col('n').is_null())",
     ],
 )
-def test_rows_with_lists(tmp_path, form, query):
+def test_queries_on_list_columns_agree_with_polars(tmp_path, form, query):
     pl = pytest.importorskip("polars")
     frame = pl.DataFrame({"n": [5, 6, None, 7], "key": ["b", "ab", None, "b"], "tags": [None, ["é"], [], ["x", None]]})
     getattr(frame, f"write_{form}")(tmp_path / "rows")

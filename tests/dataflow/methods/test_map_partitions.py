@@ -167,7 +167,7 @@ def test_a_function_may_change_the_directory_and_read_in_another_thread(tmp_path
     assert os.getcwd() == str(tmp_path)
 
 
-def test_what_a_function_cannot_be_or_return(text, tmp_path):
+def test_map_partitions_refuses_invalid_functions_and_results(text, tmp_path):
     async def waits(elements):
         pass
 

@@ -57,7 +57,7 @@ def test_rows_are_those_of_polars(kind, how):
         assert in_any_order(actual.collect()) == in_any_order(expected.to_dicts())
 
 
-def test_keys_that_are_uuids():
+def test_null_uuid_keys_match_each_other():
     keys = [None, uuid.UUID(int=0), uuid.UUID(int=7)]
     rows = mr.from_arrow(pyarrow.table({"k": pyarrow.array([key and key.bytes for key in keys], pyarrow.uuid())}))
     assert rows.join(rows, "k", "outer", nulls_equal=True)["k"].to_list() == keys
@@ -74,7 +74,7 @@ def test_order_does_not_depend_on_workers():
     assert kept["v"].to_list() == [0, 0, 1, 2, 3, 4]
 
 
-def test_keys_of_different_types_and_names(tmp_path):
+def test_null_keys_match_across_different_types_and_names(tmp_path):
     (tmp_path / "mixed.jsonl").write_text("".join(json.dumps({"m": key}) + "\n" for key in (1, "x", None)))
     (tmp_path / "markers.csv").write_text("m,w\n1,1\nNA,2\n")
     ints = mr.from_dict({"k": [None, 0, 1]})

@@ -47,7 +47,7 @@ def test_text_numbers_and_pairs_come_back_as_str():
     assert piped([], "echo started").collect(executor=HERE) == []
 
 
-def test_a_program_behind_a_shuffle_gets_sorted_pairs_and_counts(tmp_path):
+def test_a_program_after_a_shuffle_gets_sorted_pairs_and_counts(tmp_path):
     (tmp_path / "words").write_text("b a b")
     script = "cat; echo reporter:counter:G,runs,1 >&2; echo $GREETING"
     counts = mr.read_text(tmp_path / "words").words().count().pipe_through(["sh", "-c", script], env={"GREETING": "hi"})
@@ -114,7 +114,7 @@ def test_a_status_may_be_accepted():
         ({"a": 1}, "cat", "got dict: .* map.json.dumps."),
     ],
 )
-def test_what_cannot_run_is_said(element, command, message):
+def test_a_pipe_that_cannot_run_is_a_user_code_error(element, command, message):
     with pytest.raises(mr.UserCodeError, match=message):
         piped([element], command).collect(executor=HERE)
 

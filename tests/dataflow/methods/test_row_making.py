@@ -25,7 +25,7 @@ def log(tmp_path):
     return mr.read_text(tmp_path / "log")
 
 
-def test_a_row_of_each_line_that_matches(log, tmp_path):
+def test_extract_makes_a_row_of_each_matching_line(log, tmp_path):
     rows = log.extract(PATTERN, types={"size": int, "status": "int"})
     found = rows.collect(HERE)
     assert found[0] == {"client": "1.2.3.4", "hour": "01/Mar:00", "path": "/a", "status": 200, "size": 17, "more": None}
@@ -59,7 +59,7 @@ def test_text_of_any_sort_is_taken(log, tmp_path):
     assert other.collect(HERE) == [wanted[0], {"first": "é", "rest": "té"}]
 
 
-def test_values_of_other_types(log):
+def test_extract_converts_to_dates_decimals_and_bytes(log):
     rows = mr.from_items(["on 2026-01-31 at 1.50", "on 2026-02-30 at x"]).extract(
         r"(?P<day>\d\S+) at (?P<price>.*)", types={"day": datetime.date, "price": "decimal(2)"}
     )
@@ -87,7 +87,7 @@ def test_a_number_beyond_its_range_is_an_error():
         ((r"(?P<a>.)", {"a": "date2"}), "unknown type 'date2': write int, float"),
     ],
 )
-def test_patterns_that_make_no_sense(log, arguments, said):
+def test_invalid_extract_patterns_are_refused(log, arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         log.extract(*arguments)
 
@@ -109,7 +109,7 @@ def test_counts_are_rows_with_known_types(log):
     assert log.named("line").select(size=mr.col("line").length()).take(1, HERE) == [{"size": 44}]
 
 
-def test_a_model_of_bigrams(tmp_path):
+def test_named_counts_join_into_a_bigram_model(tmp_path):
     (tmp_path / "text").write_text("to be or not to be\nto do is to be\nbe\n")
     words = mr.read_text(tmp_path / "text").words()
     pairs = words.ngrams(2).count(min_count=2).named("pair", "n").with_columns(word=mr.col("pair").split_part(" ", 1))
@@ -118,7 +118,7 @@ def test_a_model_of_bigrams(tmp_path):
     assert found.collect(HERE) == [{"pair": "to be", "n": 3, "p": 0.75}]
 
 
-def test_what_functions_return_has_the_types_that_are_stated():
+def test_function_results_get_the_declared_types():
     pairs = mr.from_items([("a", 1), (b"b", np.int64(2)), ("c", None)]).map(tuple)
     rows = pairs.named(k=str, v=int)
     assert rows.group_by("k").agg(v=mr.sum("v")).collect(HERE) == [
@@ -175,7 +175,7 @@ def test_other_elements_are_errors_that_name_the_column(element, said):
         (lambda: mr.read_text("x").words().count().named("a", "a"), "a distinct str"),
     ],
 )
-def test_names_that_do_not_fit(make, said):
+def test_invalid_column_names_are_refused(make, said):
     with pytest.raises(mr.UsageError, match=said):
         make()
 
@@ -183,7 +183,7 @@ def test_names_that_do_not_fit(make, said):
 # ---- expressions -----------------------------------------------------------------------------------------
 
 
-def test_what_a_pattern_finds_in_a_column(tmp_path):
+def test_extract_on_a_column_returns_the_matched_group(tmp_path):
     (tmp_path / "x.csv").write_text("t,n\nin 12 ms,1\nnever,2\n,3\n")
     rows = mr.read_csv(tmp_path / "x.csv")
     made = rows.select(

@@ -131,7 +131,7 @@ def test_lists_and_rows_of_functions_are_sliced_too(folder):
         assert source.slice(1, 3).reverse().collect(HERE) == whole[3:0:-1]
 
 
-def test_what_is_refused(folder):
+def test_slices_refuse_unknown_columns_streams_and_a_zero_step(folder):
     rows = INPUTS["csv"](folder)
     with pytest.raises(mr.UsageError, match=r"tail\(\) needs rows whose columns are known"):
         rows.map(dict).tail()

@@ -14,13 +14,13 @@ def rows(tmp_path):
     return mr.read_csv(tmp_path / "a.csv")
 
 
-def test_all_rows_make_one(rows):
+def test_an_aggregation_without_groups_gives_one_row(rows):
     for some in (rows, rows.map(dict), rows.sort_by("v")):
         assert some.agg(**RESULTS).collect(HERE) == [{"n": 3, "v": 3, "middle": 1.5, "best": [2]}]
     assert rows.agg(last=mr.max("all rows")).collect(mr.Local(2)) == [{"last": "c"}]
 
 
-def test_no_rows_make_one_too(rows):
+def test_an_aggregation_of_empty_input_gives_one_row(rows):
     for none in (rows.where(mr.col("v") > 9), mr.from_items([])):
         assert none.agg(**RESULTS).collect(HERE) == [{"n": 0, "v": None, "middle": None, "best": []}]
 
@@ -30,7 +30,7 @@ def test_the_row_has_known_columns(rows, tmp_path):
     assert list(doubled.write_csv(tmp_path / "out", executor=HERE).read()) == [{"w": 6}]
 
 
-def test_what_is_refused(rows, tmp_path):
+def test_invalid_aggregations_without_groups_are_refused(rows, tmp_path):
     with pytest.raises(mr.UsageError, match="needs at least one aggregate"):
         rows.agg()
     with pytest.raises(mr.UsageError, match="no column 'w'"):
@@ -46,7 +46,7 @@ def test_a_select_of_aggregates_is_one_native_stage(rows, tmp_path):
     assert sums.collect(HERE) == [{"len": 3, **{f"v{n}": 3 + 2 * n for n in range(90)}, "one": 1}]
 
 
-def test_the_row_of_no_rows_reaches_every_reader(rows, tmp_path):
+def test_the_aggregate_row_of_empty_input_reaches_every_reader(rows, tmp_path):
     none = rows.where(mr.col("v") > 9)
     row = none.select(mr.len(), mr.col("v").sum(), mr.col("all rows").max())
     expected = [{"len": 0, "v": 0, "all rows": None}]

@@ -121,7 +121,7 @@ AFTER = {
 
 
 @pytest.mark.parametrize("name", AFTER)
-def test_steps_behind_explode_stay_native(tmp_path: Path, name: str) -> None:
+def test_steps_after_explode_stay_native(tmp_path: Path, name: str) -> None:
     rows = written(tmp_path, [{"id": at, "v": row["v"]} for at, row in enumerate(rows_with_texts(300))])
 
     def steps(source: mr.Dataset[Any]) -> Any:
@@ -131,7 +131,7 @@ def test_steps_behind_explode_stay_native(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("form", ["jsonl", "parquet"])
-def test_fields_of_exploded_objects(tmp_path: Path, form: str) -> None:
+def test_fields_of_exploded_objects_can_be_read(tmp_path: Path, form: str) -> None:
     rows = stored(tmp_path, ORDERS, form)
 
     def groups(source: mr.Dataset[Any]) -> Any:
@@ -156,7 +156,7 @@ def test_a_stated_type_holds_for_a_field_of_elements(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("is_exploded", [False, True])
-def test_ints_in_a_field_of_floats_are_keys_like_these(tmp_path: Path, is_exploded: bool) -> None:
+def test_ints_in_a_float_field_are_float_keys(tmp_path: Path, is_exploded: bool) -> None:
     rows = written(tmp_path, [{"u": [{"p": p}] if is_exploded else {"p": p}} for p in (2, 1.5, 4, 2.0)])
     rows = rows.explode("u") if is_exploded else rows
     other = written(tmp_path, [{"p": 2.0}], "other.jsonl")
@@ -302,7 +302,7 @@ def test_streams_give_the_rows_of_batch_jobs(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.parametrize("aggregate", [mr.count(), mr.last("v")], ids=["count", "last"])
-def test_changes_of_exploded_rows(tmp_path: Path, aggregate: Any) -> None:
+def test_streamed_changes_of_exploded_rows_match_the_batch_result(tmp_path: Path, aggregate: Any) -> None:
     expected = written(tmp_path, EVENTS).explode("v").group_by("k").agg(x=aggregate).collect(HERE)
     changes = mr.read_jsonl(tmp_path / "in.jsonl", follow=True).explode("v").group_by("k").agg(x=aggregate).changes()
     sink = changes.write_jsonl(tmp_path / "out", run=False)

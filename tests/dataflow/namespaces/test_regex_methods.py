@@ -34,7 +34,7 @@ def check(pattern: str, texts: list[str], calls: list[Any] = CALLS) -> None:
 
 @pytest.mark.parametrize("library", ["RE2", "re", "backtracking"])
 @pytest.mark.parametrize("count", [50, pytest.param(3000, marks=pytest.mark.soak)])
-def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
+def test_random_patterns_agree_with_polars(monkeypatch: pytest.MonkeyPatch, library: str, count: int) -> None:
     pytest.importorskip("polars")
     use_library(monkeypatch, library)
     rng = random.Random(f"{library}{count}")
@@ -81,7 +81,7 @@ def test_random_patterns(monkeypatch: pytest.MonkeyPatch, library: str, count: i
         "[a&b]",
     ],
 )
-def test_rare_spellings(pattern: str) -> None:
+def test_rare_regex_syntax_agrees_with_polars(pattern: str) -> None:
     check(pattern, ["aaab}] -/_", "Kk\u212a1d-e", "Σσς\u00df\u1e9e я", "aB C\x0b&:", ""])
 
 
@@ -94,7 +94,7 @@ def test_the_classes_have_the_same_characters() -> None:
 
 
 @pytest.mark.parametrize("pattern", ["a", ".", "", "$1(", "é"])
-def test_literals(pattern: str) -> None:
+def test_literal_patterns_agree_with_polars(pattern: str) -> None:
     literal = {"literal": True}
     calls = [
         ("contains", (), literal),
@@ -123,7 +123,7 @@ def queries(library: Any) -> dict[str, Any]:
 
 
 @pytest.mark.parametrize("form", ["csv", "jsonl", "parquet"])
-def test_jobs_on_files(tmp_path: Path, form: str) -> None:
+def test_regex_queries_on_files_agree_with_polars(tmp_path: Path, form: str) -> None:
     polars = pytest.importorskip("polars")
     rng = random.Random(5)
     path = tmp_path / f"in.{form}"
@@ -146,7 +146,7 @@ def test_the_existing_extract_is_native_if_re2_has_its_pattern(tmp_path: Path) -
         assert {row["k"]: row["n"] for row in groups.collect()} == {"½": 1, "12": 1, None: 2}
 
 
-def test_columns_as_literals() -> None:
+def test_columns_can_be_literal_patterns_and_replacements() -> None:
     rows = mr.from_items([("a.b.", ".", "$0")]).named(s=str, old=str, new=str)
     text = mr.col("s").str
     old = mr.col("old")

@@ -162,7 +162,7 @@ def test_text_without_a_format_has_the_order_that_its_column_shows(tmp_path):
     assert values_of(csv_of(tmp_path, "02/03/2026"), col("x").str.to_date("DMY")) == [date(2026, 3, 2)]
 
 
-def test_a_fraction_behind_a_point_is_one_of_a_second(tmp_path):
+def test_digits_after_the_point_are_parsed_as_fractional_seconds(tmp_path):
     rows = csv_of(tmp_path, "2026-01-31 00:00:01.25")
     assert values_of(rows, col("x").str.to_datetime("%F %T.%f").dt.second(fractional=True)) == [1.25]
 

@@ -16,7 +16,7 @@ import dask
 import dask.bag as db
 import pyspark
 
-sys.path.insert(0, str(Path(__file__).parents[2] / "sharing"))
+sys.path.insert(0, str(Path(__file__).parents[2] / "support"))
 import one_liners
 
 ANSWERS = Path(__file__).resolve().with_name("answers.json")

@@ -136,7 +136,7 @@ def test_wrong_data_is_explained(call, message):
         call()
 
 
-def test_polars_frames():
+def test_polars_frames_and_series_keep_their_values():
     pl = pytest.importorskip("polars")
     frame = pl.from_arrow(generated()).with_columns(
         kind=pl.col("text").cast(pl.Categorical),
@@ -172,7 +172,7 @@ def test_pandas_frames_are_read_as_polars_reads_them(nan_to_null):
     assert repr(found) == repr(pl.from_pandas(frame, nan_to_null=nan_to_null).to_dicts())
 
 
-def test_pandas_indexes_and_zones(capsys):
+def test_a_pandas_index_is_optional_and_zoned_times_become_utc(capsys):
     pd = pytest.importorskip("pandas")
     times = pd.to_datetime(["2026-07-01 12:00"]).tz_localize("Europe/Berlin")
     frame = pd.DataFrame({"k": ["x"], "t": times}).set_index("k")

@@ -115,12 +115,12 @@ def test_a_stream_and_its_cut_count_decoded_words(folder):
         ("n,b\né,1\n".encode("utf-16"), "utf-8", {"n": "é", "b": 1}),
     ],
 )
-def test_csv(folder, data, encoding, expected):
+def test_csv_reading_can_replace_undecodable_bytes(folder, data, encoding, expected):
     (folder / "a.csv").write_bytes(data)
     assert mr.read_csv("a.csv", encoding=encoding, errors="replace").collect(INLINE) == [expected]
 
 
-def test_the_command(folder, capfd):
+def test_the_errors_option_replaces_or_ignores_undecodable_bytes(folder, capfd):
     from mrcore.cli.main import main
 
     (folder / "a.csv").write_bytes(b"k\na\xff\na\xfe\n")

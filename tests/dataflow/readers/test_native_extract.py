@@ -59,7 +59,7 @@ def test_the_rows_are_those_of_re(tmp_path: Path, name: str) -> None:
     assert (tmp_path / "0.csv").read_bytes() == (tmp_path / "1.csv").read_bytes()
 
 
-def test_random_patterns(tmp_path: Path) -> None:
+def test_native_extract_agrees_with_python_on_random_patterns(tmp_path: Path) -> None:
     rng = random.Random(4)
     (tmp_path / "text").write_text("\n".join(random_texts(rng, 1500)), "utf-8")
     for _ in range(20):
@@ -95,7 +95,7 @@ def test_the_same_lines_and_values_are_counted(tmp_path: Path, capfd: pytest.Cap
 
 
 @pytest.mark.parametrize("errors", ["replace", "ignore"])
-def test_lines_that_are_not_utf8(tmp_path: Path, errors: str) -> None:
+def test_native_extract_agrees_with_python_on_invalid_utf8(tmp_path: Path, errors: str) -> None:
     (tmp_path / "text").write_bytes(b"a 1\n\xff\xc3 2\n\xff\nb\xe4\xb8 3")
     native, python = both(tmp_path / "text", r"(?P<k>.*) (?P<n>\d)", {"n": int}, encoding="utf-8", errors=errors)
     assert "python:" not in native.group_by("k").agg(n=mr.count()).explain()

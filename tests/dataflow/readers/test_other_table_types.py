@@ -43,7 +43,7 @@ def test_batches_have_the_arrays_of_the_files(rows):
     assert lengths.collect(HERE) == [{"n": 2}, {"n": None}]
 
 
-def test_batches_behind_other_steps_have_text(rows):
+def test_batches_after_other_steps_have_text(rows):
     for some in (rows.where(mr.col("k") == 1), rows.where(lambda row: row["k"] == 1), rows.sample(1.0)):
         assert some.map_batches(lambda batch: batch).collect(HERE)[0] == ROWS[0]
         row = some.map_batches(lambda batch: batch, schema=dict.fromkeys(some.columns, str)).collect(HERE)[0]
@@ -64,7 +64,7 @@ def test_a_time_of_day_is_read_back_from_a_result(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["time", "list"])
-def test_they_are_no_keys(rows, name):
+def test_non_scalar_columns_are_refused_as_keys(rows, name):
     with pytest.raises(mr.UsageError, match=f"column '{name}' is not scalar"):
         rows.group_by(name)
     with pytest.raises(mr.UsageError, match="convert it with a function"):

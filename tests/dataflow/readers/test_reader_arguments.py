@@ -56,7 +56,7 @@ def test_the_order_of_day_and_month_is_not_guessed():
         mr.read_csv(io.StringIO("d\n02/01/2026\n"), try_parse_dates=True)
 
 
-def test_types_of_other_libraries():
+def test_readers_accept_polars_and_arrow_types():
     pl = pytest.importorskip("polars")
     pa = pytest.importorskip("pyarrow")
     schema = {"id": pl.Decimal(9, 2), "day": pl.Date, "at": pl.Datetime("us"), "name": pl.String}

@@ -65,7 +65,7 @@ def test_a_step_waits_until_a_quorum_has_its_blobs(wire, cut):
         assert told == [2]
 
 
-def test_who_has_no_room_says_so_and_is_asked_again(wire, monkeypatch):
+def test_a_peer_without_space_reports_it_and_is_retried(wire, monkeypatch):
     monkeypatch.setattr(blob_copies, "AGAIN_S", 0.0)
     wire.stores["1"].put(BLOB.name, DATA)
     wire.cut = {"3"}
@@ -81,7 +81,7 @@ def test_who_has_no_room_says_so_and_is_asked_again(wire, monkeypatch):
 
 
 @pytest.mark.parametrize("lost_after", [3, 1 << 30])
-def test_a_new_leader_gets_a_blob_from_whoever_has_it(wire, lost_after):
+def test_a_new_leader_fetches_a_blob_from_any_holder(wire, lost_after):
     """Also if a connection ends meanwhile."""
     wire.stores["2"].put(BLOB.name, DATA)
     told = []

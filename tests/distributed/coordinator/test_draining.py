@@ -99,7 +99,7 @@ def scene(shell, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("log", ["file", *(pytest.param(log, marks=pytest.mark.slow) for log in ("raft", "pbft"))])
-def test_its_task_ends_and_its_output_is_read_and_others_get_the_rest(scene, log):
+def test_a_draining_worker_finishes_its_task_and_gets_no_more(scene, log):
     here = scene(log)
     here.submit()
     here.worker.terminate()
@@ -109,7 +109,7 @@ def test_its_task_ends_and_its_output_is_read_and_others_get_the_rest(scene, log
 
 
 @pytest.mark.slow
-def test_the_next_coordinator_hears_that_it_drains(scene):
+def test_a_restarted_coordinator_learns_that_a_worker_is_draining(scene):
     here = scene()
     here.submit()
     here.worker.terminate()
@@ -130,7 +130,7 @@ def test_an_idle_worker_does_not_drain(scene):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("end", ["patience", "second signal", "Ctrl-C"])
-def test_it_leaves_its_task_to_others(scene, end):
+def test_an_aborted_drain_leaves_the_task_to_other_workers(scene, end):
     here = scene(patience_s=1 if end == "patience" else 3600)
     here.submit()
     here.worker.send_signal(signal.SIGINT if end == "Ctrl-C" else signal.SIGTERM)

@@ -69,7 +69,7 @@ def submission(blobs):
     return msgspec.msgpack.encode(((StageSpec(1),), JobOptions(attempts_max=1), (blobs, ())))
 
 
-def test_the_coordinator_believes_a_driver_no_size_of_a_blob(cluster):
+def test_the_coordinator_does_not_trust_blob_sizes_from_a_driver(cluster):
     driver = Driver(cluster)
     blob = name_of_bytes(NO_TASKS)
     driver.say(wire.SubmitStep("j1-p0", submission([(blob, len(NO_TASKS))])))
@@ -103,7 +103,7 @@ def test_steps_whose_blobs_never_come_do_not_fill_the_memory(cluster, monkeypatc
     driver.close()
 
 
-def test_nobody_looks_again_and_again_for_outputs_that_never_were(tmp_path):
+def test_requests_for_nonexistent_outputs_are_not_retained(tmp_path):
     cluster = SmallCluster(tmp_path, workers=0)
     try:
         driver = RawPeer(cluster, Role.DRIVER)
@@ -131,7 +131,7 @@ def test_an_error_while_the_coordinator_looks_after_a_job_ends_that_job_alone(cl
     driver.close()
 
 
-def test_a_driver_that_was_replaced_is_not_heard_any_more(tmp_path):
+def test_a_replaced_driver_is_ignored(tmp_path):
     cluster = SmallCluster(tmp_path, workers=0)
     try:
         old = RawPeer(cluster, Role.DRIVER)
@@ -151,7 +151,7 @@ def test_a_driver_that_was_replaced_is_not_heard_any_more(tmp_path):
         cluster.close()
 
 
-def test_a_driver_that_cannot_be_told_something_loses_only_its_connection(cluster):
+def test_a_failed_send_to_a_driver_closes_only_its_connection(cluster):
     driver = Driver(cluster)
     cluster.server.loop.soon(lambda: cluster.server.driver_session("j1").say(wire.JobWaits("j1-p0", "x" * 9000)))
     assert isinstance(driver.next(), wire.JobOpened)  # on a new connection
@@ -191,7 +191,7 @@ def test_a_message_out_of_bounds_ends_the_connection(cluster, tmp_path, message)
     driver.close()
 
 
-def test_what_a_driver_has_sent_for_a_step_that_never_came_is_not_kept(cluster):
+def test_data_for_a_step_that_was_never_submitted_is_discarded(cluster):
     driver = Driver(cluster)
     good = b"a file"
     driver.say(wire.SubmitStep("j1-p0", submission([(name_of_bytes(good), len(good)), ("a" * 64, 9)])))

@@ -58,7 +58,7 @@ def test_the_copy_of_a_worker_without_a_data_port_is_refused(cluster):
     assert is_well(cluster)
 
 
-def test_a_worker_that_speaks_before_it_registers_is_not_heard(cluster):
+def test_worker_messages_before_registration_are_ignored(cluster):
     driver = RawPeer(cluster, Role.DRIVER)
     worker = RawPeer(cluster, Role.WORKER, "no/name")
     driver.say(told.OpenJob("j1", ""))
@@ -70,7 +70,7 @@ def test_a_worker_that_speaks_before_it_registers_is_not_heard(cluster):
     assert isinstance(driver.next(), told.JobLeft)
 
 
-def test_what_a_worker_says_of_attempts_that_it_never_had_reaches_no_driver(cluster):
+def test_worker_reports_on_unassigned_attempts_reach_no_driver(cluster):
     driver = RawPeer(cluster, Role.DRIVER)
     worker = RawPeer(cluster, Role.WORKER)
     driver.say(told.OpenJob("j1", ""))
@@ -86,7 +86,7 @@ def test_what_a_worker_says_of_attempts_that_it_never_had_reaches_no_driver(clus
     assert [type(driver.next()) for _ in range(2)] == [told.JobOpened, told.JobLeft]
 
 
-def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_end():
+def test_a_worker_that_floods_during_its_port_check_is_checked_once_and_limited():
     checks = []
     notes = []
     closed = []
@@ -113,7 +113,7 @@ def test_a_worker_that_does_not_wait_is_checked_once_and_not_heard_without_an_en
     assert notes == ["aborting the connection of worker w: the worker sent too much data before it was registered"]
 
 
-def test_a_worker_cannot_name_an_address_that_nobody_has_looked_at(cluster):
+def test_a_worker_cannot_register_again_with_an_unchecked_address(cluster):
     worker = RawPeer(cluster, Role.WORKER)
     worker.say(register())
     assert isinstance(worker.next(), wire.Registered)
@@ -148,7 +148,7 @@ def test_workers_that_are_gone_are_forgotten(cluster):
         assert worker.next() is None
 
 
-def test_one_who_talks_without_an_end_is_heard_for_a_while_and_then_others_are():
+def test_a_flooding_worker_does_not_starve_the_others():
     taken = []
     session = SimpleNamespace(worker="w", open=True)
     coordinator = SimpleNamespace(admit=lambda *_: session, receive=lambda one, data, now_ns: taken.append(data))
@@ -203,7 +203,7 @@ def test_only_the_worker_that_was_asked_for_input_files_can_answer():
 
 
 @pytest.mark.parametrize("error", [RuntimeError("a defect"), ProtocolError("no")])
-def test_an_error_that_nobody_expected_costs_one_connection(cluster, monkeypatch, error):
+def test_an_unexpected_error_closes_only_one_connection(cluster, monkeypatch, error):
     def fail(*_):
         raise error
 
@@ -217,7 +217,7 @@ def test_an_error_that_nobody_expected_costs_one_connection(cluster, monkeypatch
     assert any(str(error) in note and " w: " in note for note in cluster.notes)
 
 
-def test_an_error_within_the_scheduler_ends_the_coordinator_because_its_books_may_be_wrong(cluster, monkeypatch):
+def test_a_scheduler_error_stops_the_coordinator(cluster, monkeypatch):
     def fail(*_):
         raise RuntimeError("a defect")
 

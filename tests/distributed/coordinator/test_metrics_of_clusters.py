@@ -103,7 +103,7 @@ def test_jobs_and_the_transfers_of_workers_are_counted(cluster, tmp_path, capsys
     )
 
 
-def test_of_coordinators_that_share_a_log_the_one_that_leads_tells(tmp_path, capsys):
+def test_only_the_leader_of_a_raft_group_reports_metrics(tmp_path, capsys):
     with contextlib.closing(SmallGroup(tmp_path, size=2)) as group:
         wait_for(lambda: printed(capsys, group.addresses, str(tmp_path / "token"))["mrcore_workers live"])
         wait_for(lambda: sorted(bool(series_of(seat)) for seat in group.seats.values()) == [False, True])

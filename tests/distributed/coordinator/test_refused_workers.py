@@ -19,7 +19,7 @@ class Reset:
         raise ConnectionResetError
 
 
-def test_one_that_is_gone_before_it_is_refused_harms_nobody():
+def test_a_worker_that_disconnects_before_its_refusal_is_harmless():
     clock = ProcessClock()
     session = SimpleNamespace(worker="w", open=True)
     closed = []

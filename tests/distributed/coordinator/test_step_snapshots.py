@@ -6,7 +6,7 @@ from mrcore.scheduler.records import JobAdmitted
 from mrcore.scheduler.spec import JobOptions, StageSpec
 
 
-def test_a_picture_has_what_is_durable_with_the_next_records_even_if_these_never_end():
+def test_a_snapshot_has_the_durable_state_even_while_records_keep_arriving():
     said = []
     ledger = Ledger()
     snapshots = StepSnapshots(lambda step, message: said.append((step, message)))

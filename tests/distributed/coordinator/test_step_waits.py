@@ -21,7 +21,7 @@ class Story:
         return self.told
 
 
-def test_a_driver_hears_why_its_step_waits_when_that_takes_long_and_when_the_reason_changes():
+def test_a_driver_is_notified_of_a_long_wait_and_of_a_changed_reason():
     story = Story()
     assert story.after(PATIENCE_S - 1) == []
     assert story.after(PATIENCE_S) == [("a", "there is no worker")]
@@ -31,7 +31,7 @@ def test_a_driver_hears_why_its_step_waits_when_that_takes_long_and_when_the_rea
     assert story.after(PATIENCE_S) == [("a", "")]
 
 
-def test_a_step_that_is_submitted_again_is_told_of_again():
+def test_the_wait_of_a_resubmitted_step_is_reported_again():
     story = Story()
     assert len(story.after(PATIENCE_S + 1)) == 1
     story.waits.forget("a")

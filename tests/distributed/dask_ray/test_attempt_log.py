@@ -39,7 +39,7 @@ def test_only_finished_outputs_move_through_several_runs(tmp_path):
     assert list(tmp_path.rglob("finished-*")) == [third.path]
 
 
-def test_an_earlier_run_takes_nothing_back(tmp_path):
+def test_a_superseded_run_cannot_reclaim_the_log(tmp_path):
     later, _ = new_log(tmp_path, 1)
     finish(later, 0)
     with pytest.raises(SupersededError):

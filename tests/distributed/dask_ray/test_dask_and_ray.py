@@ -189,7 +189,7 @@ def engine(request, tmp_path_factory):
         yield engine
 
 
-def test_a_job_on_the_commands_dask_scheduler_and_dask_worker(tmp_path):
+def test_a_job_runs_on_a_cluster_started_with_the_dask_commands(tmp_path):
     with _running("dask", tmp_path, DASK_COMMANDS) as engine:
         engine.finish(engine.start("there", *PIPELINE))
         assert engine.parts("there") == engine.answer(*PIPELINE) != {}
@@ -238,7 +238,7 @@ def held(engine):
     job.communicate()
 
 
-def test_a_worker_of_the_engine_that_is_killed(engine, held):
+def test_a_job_survives_a_killed_engine_worker(engine, held):
     os.kill(engine.workers()[0][1], signal.SIGKILL)
     (engine.folder / "hold").unlink()
     engine.finish(held)

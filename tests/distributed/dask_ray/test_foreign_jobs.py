@@ -251,7 +251,7 @@ class GrowingPools(ThreadPools):
 
 
 @pytest.mark.slow
-def test_an_engine_at_zero_hears_of_the_tasks_that_wait(tmp_path):
+def test_an_engine_without_workers_is_notified_of_waiting_tasks(tmp_path):
     pool = GrowingPools(tmp_path)
     assert count_words(pool, tmp_path)
     assert max(pool.wanted) >= 6

@@ -14,7 +14,7 @@ from tests.distributed.small_cluster import wait_for
 
 
 @pytest.mark.slow
-def test_copies_that_are_all_damaged_are_mended_with_each_other(put, say, tmp_path):
+def test_damaged_copies_are_repaired_from_each_other(put, say, tmp_path):
     paths = put(3)
     for number, path in enumerate(paths):
         flip(path, 400_000 * number)
@@ -25,7 +25,7 @@ def test_copies_that_are_all_damaged_are_mended_with_each_other(put, say, tmp_pa
 
 
 @pytest.mark.slow
-def test_a_worker_that_has_lost_checksums_and_key_has_its_only_copy_again(put, cluster, say, tmp_path):
+def test_a_worker_restores_the_checksums_and_key_of_its_only_copy(put, cluster, say, tmp_path):
     (path,) = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))
     cluster.stop_worker(number)
@@ -77,7 +77,7 @@ def test_the_key_of_a_dataset_that_is_written_gives_no_worker_a_part(put, cluste
 
 
 @pytest.mark.slow
-def test_a_reader_hears_that_no_copy_is_sound(put, cluster, say, tmp_path, monkeypatch):
+def test_a_reader_gets_an_error_if_no_copy_is_intact(put, cluster, say, tmp_path, monkeypatch):
     monkeypatch.setattr(dataset_finder, "PATIENCE_S", 0.0)
     (path,) = put(1)
     number = int(path.parts[-4].removeprefix("machine-"))

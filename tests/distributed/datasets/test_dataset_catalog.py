@@ -82,7 +82,7 @@ def test_a_dataset_whose_record_is_on_its_way_stays_when_its_driver_gives_up(har
     assert answers[0].is_written and harness.orders(wire.DropParts) == []
 
 
-def test_who_has_not_heard_that_his_dataset_was_written_does_not_write_it_again(harness):
+def test_a_retried_commit_does_not_write_the_dataset_again(harness):
     """Somebody else may have removed it since, or taken its place."""
     harness.hold("a", held())
     harness.ask(commit())
@@ -116,7 +116,7 @@ def test_parts_of_another_cluster_stay_and_the_log_says_so(harness, monkeypatch)
     assert "another cluster" in harness.notes[0] and "--state" in harness.notes[0]
 
 
-def test_parts_that_nobody_has_written_go_and_the_log_says_so(harness, monkeypatch):
+def test_unknown_parts_are_removed_and_logged(harness, monkeypatch):
     monkeypatch.setattr(orphans, "ORPHAN_S", 0.0)
     harness.hold("a", held())
     harness.catalog.look()

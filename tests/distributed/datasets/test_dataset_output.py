@@ -96,7 +96,7 @@ def test_an_output_that_cannot_be_linked_is_fetched_and_sent(there, words, uploa
     assert len(lines_of(tmp_path / "counts")) == 97
 
 
-def test_what_this_process_writes_is_sent(cluster, there, words, uploads, say, tmp_path):
+def test_output_written_by_the_driver_is_uploaded(cluster, there, words, uploads, say, tmp_path):
     words.words().count().write_tsv("cluster:here", executor=mr.Inline())  # MRCORE_COORDINATOR says where it goes
     words.words().count().top(3).write_tsv("cluster:top", executor=there)
     assert uploads
@@ -123,7 +123,7 @@ def test_a_name_that_is_taken_is_refused_before_the_job_runs(cluster, there, wor
         counts.write_tsv("cluster:counts", executor=there, single=True)
 
 
-def test_what_must_last_or_grow_is_no_dataset(cluster, words, tmp_path, capfd):
+def test_dataset_output_refuses_detach_resume_single_and_streams(cluster, words, tmp_path, capfd):
     how = ["wordcount", str(tmp_path / "words.txt"), "--executor", "cluster", "-o", "cluster:counts"]
     for option in ("--detach", "--resume", "--single"):
         assert main([*how, option]) == 2

@@ -52,7 +52,7 @@ def test_a_dataset_comes_back_as_it_was_put(cluster, tmp_path, say):
     wait_for(lambda: not any(os.listdir(cluster.folder + b"/machine-%d/datasets" % number) for number in range(3)))
 
 
-def test_a_name_belongs_to_the_first_who_claims_it(cluster, tmp_path, say):
+def test_a_dataset_name_belongs_to_its_first_claimant(cluster, tmp_path, say):
     (tmp_path / "a").write_text("a")
     with DatasetWriter(cluster_of(cluster, tmp_path), "logs", 1, print) as first:
         status, _, err = say("put", "logs", tmp_path / "a")
@@ -113,7 +113,7 @@ def test_a_part_that_a_worker_has_lost_while_it_was_away_is_copied(cluster, tmp_
 
 
 @pytest.mark.slow
-def test_a_driver_hears_why_there_are_no_copies(cluster, tmp_path, say, monkeypatch):
+def test_a_driver_receives_the_reason_for_missing_copies(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.3)
     monkeypatch.setattr(dataset_writer, "STUCK_S", 0.5)
     begin = part_store.PartStore.begin
@@ -131,7 +131,7 @@ def test_a_driver_hears_why_there_are_no_copies(cluster, tmp_path, say, monkeypa
     assert say("put", "logs", tmp_path / "a")[0] == 0
 
 
-def test_without_workers_nobody_keeps_a_dataset(cluster, tmp_path, say, monkeypatch):
+def test_a_dataset_cannot_be_stored_without_workers(cluster, tmp_path, say, monkeypatch):
     monkeypatch.setattr(dataset_writer, "WORKERS_S", 0.1)
     for number in range(3):
         cluster.stop_worker(number)
@@ -151,7 +151,7 @@ def test_there_are_no_more_copies_than_hosts_and_one_line_says_so(cluster, tmp_p
 
 
 @pytest.mark.slow
-def test_what_is_written_outlives_workers_and_the_coordinator(cluster, tmp_path, say):
+def test_a_written_dataset_outlives_workers_and_the_coordinator(cluster, tmp_path, say):
     write(tmp_path / "logs")
     say("put", "logs", tmp_path / "logs", "--replicas", 2)
     say("put", "old", tmp_path / "logs", "--replicas", 3)

@@ -28,14 +28,14 @@ def commit(output="", name="logs", dataset=ID):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("output", ["", "no output", "j1-p0.0.7", "j1-p0.99.99", "../x.0.0"])
-def test_parts_that_nobody_has_are_missing(driver, say, monkeypatch, output):
+def test_parts_without_a_holder_are_missing(driver, say, monkeypatch, output):
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit(output))
     assert driver.next() == datasets.DatasetProgress(False, (0,), 3, 1)
     assert say("ls")[1] == "no dataset\n"
 
 
-def test_a_worker_that_has_a_part_that_cannot_be_is_told_to_drop_it(cluster, driver, monkeypatch):
+def test_a_worker_is_ordered_to_drop_an_invalid_part(cluster, driver, monkeypatch):
     monkeypatch.setattr(dataset_catalog, "ANSWER_S", 0.1)
     driver.say(commit())
     driver.next()

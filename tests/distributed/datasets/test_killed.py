@@ -73,7 +73,7 @@ def contents(folder):
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
+def test_a_dataset_is_written_atomically_whichever_process_is_killed(lab, tmp_path):
     rng = random.Random(7)
     files = tmp_path / "files"
     files.mkdir()
@@ -106,7 +106,7 @@ def test_a_dataset_is_whole_or_not_there_whoever_is_killed(lab, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-def test_a_job_writes_all_of_its_dataset_whoever_is_killed(lab, tmp_path):
+def test_a_job_writes_its_whole_dataset_whichever_process_is_killed(lab, tmp_path):
     rng = random.Random(5)
     text = tmp_path / "text"
     text.mkdir()

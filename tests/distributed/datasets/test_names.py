@@ -8,7 +8,7 @@ import mrcore as mr
 from mrcore.errors import UsageError
 
 
-def test_names(cluster, say, tmp_path, monkeypatch):
+def test_dataset_names_allow_the_cluster_prefix_and_invalid_ones_are_refused(cluster, say, tmp_path, monkeypatch):
     """The prefix that jobs need does no harm. What can be no name is refused, and nothing is written elsewhere."""
     (tmp_path / "a[1].txt").write_text("one\n")
     assert say("put", "cluster:texts", tmp_path / "a[1].txt")[0] == 0

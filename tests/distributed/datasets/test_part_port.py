@@ -159,7 +159,7 @@ def test_pieces_that_do_not_follow_each_other_are_refused(machines, connect):
     assert small.disk.held == 0 and not small.parts()
 
 
-def test_what_a_driver_has_left_is_removed(machines, connect):
+def test_an_abandoned_upload_is_removed(machines, connect):
     small = machines[0]
     line = connect(small)
     line.give(0, "mine", 0, b"abc")
@@ -180,7 +180,7 @@ def test_outputs_of_jobs_take_no_parts(machines, connect, tmp_path):
     assert not small.parts()
 
 
-def test_copies_that_are_damaged_at_different_places_give_all_and_stay(machines, tmp_path):
+def test_copies_damaged_at_different_offsets_are_read_whole_and_kept(machines, tmp_path):
     data = os.urandom(1_500_000)
     (tmp_path / "file").write_bytes(data)
     for machine, place in zip(machines, (300_000, 900_000), strict=True):
@@ -230,7 +230,7 @@ def test_a_part_that_fails_after_a_long_time_is_sent_again(machines, tmp_path, m
     assert send_part([machines[0].holder], ID, KEY, 0, bytes(tmp_path / "file")) == "sent"
 
 
-def test_a_copy_that_cannot_be_mended_is_still_there_and_the_coordinator_hears_why(machines, tmp_path):
+def test_an_unrepairable_copy_is_kept_and_reported_to_the_coordinator(machines, tmp_path):
     own = machines[0]
     said = []
     (tmp_path / "file").write_bytes(b"a part")
@@ -262,7 +262,7 @@ def test_a_worker_that_is_stopped_does_not_wait_for_a_copy_that_comes_slowly(mac
 
 
 @pytest.mark.parametrize("is_damaged", [False, True])
-def test_nobody_sends_other_bytes_into_the_place_of_a_part(machines, tmp_path, is_damaged):
+def test_an_upload_cannot_replace_a_part_with_other_bytes(machines, tmp_path, is_damaged):
     own = machines[0]
     (tmp_path / "file").write_bytes(b"a part")
     send_part([own.holder], ID, KEY, 0, bytes(tmp_path / "file"))

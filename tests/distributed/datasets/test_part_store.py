@@ -97,7 +97,7 @@ def test_parts_without_a_key_stay_until_it_is_sent_again(harness):
     assert [part.owner for part in harness.parts()] == [owner_mark(KEY)]
 
 
-def test_strange_names_are_in_nobodys_way(harness):
+def test_unknown_files_in_the_store_are_noted_and_left_alone(harness):
     folder = harness.folder / "datasets"
     (folder / "notes.txt").write_text("mine")
     (folder / f"{ID}.bak").mkdir()
@@ -131,7 +131,7 @@ def test_a_full_disk_keeps_no_part_without_checksums(harness, monkeypatch):
     assert harness.disk.held == 0 and os.listdir(harness.folder / "datasets") == []
 
 
-def test_a_part_that_comes_while_all_are_listed_is_told_after_them(harness):
+def test_a_part_added_during_a_listing_is_reported_after_it(harness):
     def take(parts):
         adding = threading.Thread(target=harness.put, args=(DATA + b"new",))
         adding.start()

@@ -86,7 +86,7 @@ def test_after_a_start_nothing_is_copied_before_workers_could_say_what_they_have
 
 
 @pytest.mark.parametrize("is_gone", [False, True])
-def test_another_worker_gets_the_order_of_one_that_could_not_or_has_died(is_gone):
+def test_a_failed_copy_order_is_reassigned_to_another_worker(is_gone):
     story = Story(2)
     story.hold("a")
     story.look()
@@ -103,7 +103,7 @@ def test_another_worker_gets_the_order_of_one_that_could_not_or_has_died(is_gone
     assert len(story.said) == 1
 
 
-def test_of_two_copies_on_a_host_one_goes():
+def test_a_second_copy_on_one_host_is_removed():
     story = Story(2, hosts=["a1", "a2", "b"])
     for worker in ("a1", "a2", "b"):
         story.hold(worker)
@@ -111,7 +111,7 @@ def test_of_two_copies_on_a_host_one_goes():
     assert story.said == [("a2", DropParts(ID, (0,)))]
 
 
-def test_a_damaged_copy_is_mended_with_what_all_have():
+def test_a_damaged_copy_is_repaired_from_all_holders():
     story = Story(2, hosts="ab")
     story.meet("ab", AWAY_S)
     story.hold("a", is_damaged=True)
@@ -127,7 +127,7 @@ def test_a_damaged_copy_is_mended_with_what_all_have():
     assert story.look() == 0 and story.said == []
 
 
-def test_a_damaged_copy_goes_when_enough_others_are_sound():
+def test_a_damaged_copy_is_removed_when_enough_others_are_intact():
     story = Story(2)
     story.meet("abc", AWAY_S)
     story.hold("a")
@@ -141,7 +141,7 @@ def test_a_damaged_copy_goes_when_enough_others_are_sound():
     assert story.look() == 0 and story.said == [("b", DropParts(ID, (0,)))]
 
 
-def test_a_copy_that_nobody_can_mend_is_read_once_in_a_while():
+def test_an_unrepairable_copy_is_rechecked_periodically():
     story = Story(1, hosts="ab")
     story.meet("ab", AWAY_S)
     story.hold("a", is_damaged=True)

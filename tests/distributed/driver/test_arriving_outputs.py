@@ -7,7 +7,7 @@ from mrcore.base.ids import AttemptId
 from mrcore.distributed.driver.arriving_outputs import ArrivingOutputs
 
 
-def test_an_output_has_arrived_though_the_executor_has_given_it_its_name(tmp_path):
+def test_an_output_counts_as_arrived_after_the_executor_renamed_it(tmp_path):
     output = AttemptId(f"j{'0' * 24}-p0", 0, 2, 1)
     arrived = []
     arriving = ArrivingOutputs(os.fsencode(tmp_path), None, SimpleNamespace(arrived=arrived.append), None, sync=False)

@@ -29,7 +29,7 @@ def test_a_liar_is_named_the_output_is_right_and_the_checks_cost_what_the_page_s
 
 
 @pytest.mark.slow
-def test_without_checks_the_same_liar_spoils_the_output(tmp_path):
+def test_without_checks_a_lying_worker_corrupts_the_output(tmp_path):
     found = fare(tmp_path, 60, 5, 0)
     assert (found.is_right, found.evicted) == (False, [])
 
@@ -64,7 +64,7 @@ def test_honest_workers_agree_whatever_tasks_they_have_run_before(shell, tmp_pat
         assert not cluster.server.coordinator.scheduler.ledger.evicted
 
 
-def test_a_function_that_is_not_deterministic_is_named_and_nobody_is_evicted(tmp_path):
+def test_a_nondeterministic_function_is_named_and_no_worker_is_evicted(tmp_path):
     def moody(record, ctx):
         yield "key", random.SystemRandom().random()
 
@@ -95,7 +95,7 @@ class SwappingWorker(Worker):
 
 
 @pytest.mark.slow
-def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
+def test_readers_refuse_bytes_that_were_not_agreed_on(tmp_path):
     """One of three workers holds some of twelve outputs, and gives others; those tasks run again."""
     work = Work(tmp_path / "job")
     with contextlib.closing(SmallCluster(tmp_path, workers=3, kinds=[SwappingWorker])) as cluster:
@@ -109,7 +109,7 @@ def test_readers_refuse_bytes_on_which_nobody_agreed(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp_path):
+def test_a_restarted_coordinator_resumes_with_its_recorded_answers(tmp_path):
     work = Work(tmp_path / "job")
     notes = Notes()
     with contextlib.closing(SmallCluster(tmp_path, workers=3)) as cluster:
@@ -123,7 +123,7 @@ def test_a_coordinator_that_begins_anew_goes_on_with_the_answers_that_it_has(tmp
 
 
 @pytest.mark.slow
-def test_what_it_costs_is_said_before_the_job_begins_and_too_few_workers_are_refused(tmp_path, monkeypatch):
+def test_the_cost_of_checks_is_reported_first_and_too_few_workers_are_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(opening, "SETTLE_S", 0.3)  # how long a driver waits for more workers
     assert told_cost(2, 3).startswith("each task runs 3 times, on different workers: the job takes about 3 times")
     work = Work(tmp_path / "job")

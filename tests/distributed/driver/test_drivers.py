@@ -111,7 +111,7 @@ def test_a_driver_says_what_it_waits_for_when_the_coordinator_does_not_answer(cl
     assert [text for text in notes.texts if "refused" in text] == notes.texts[:1]
 
 
-def test_what_functions_print_on_workers_comes_to_the_log_of_the_job(cluster, tmp_path, shell):
+def test_text_printed_on_workers_reaches_the_job_log(cluster, tmp_path, shell):
     def talk(number):
         print("looks at", number)
         return number
@@ -157,7 +157,7 @@ def test_the_history_names_the_cluster_on_which_a_job_ran(cluster, detach):
     assert about["coordinator"] == cluster.server.addresses[0] and "workers" not in about
 
 
-def test_records_that_come_before_a_driver_knows_its_step_anew_do_not_count(cluster, tmp_path):
+def test_records_are_ignored_until_a_reconnected_driver_has_synced_its_step(cluster, tmp_path):
     """It may have missed some while it had no connection, which make no sense without each other."""
     work = Work(tmp_path / "job")
     with cluster.executor(work.folder) as executor:

@@ -5,7 +5,7 @@ from datetime import date
 import mrcore as mr
 
 
-def test_keys_whose_type_only_the_last_task_knows(cluster, tmp_path):
+def test_a_key_type_may_be_known_only_to_a_late_task(cluster, tmp_path):
     keys = [None, ("a",), ("a",), ("a", None), ("a", date.min), None]
     (tmp_path / "in").mkdir()
     for number in range(len(keys)):

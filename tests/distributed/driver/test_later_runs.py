@@ -43,7 +43,7 @@ def test_reduce_tasks_that_were_begun_with_a_wrong_guess_do_not_count(cluster, t
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("removed", [False, True])
-def test_a_later_run_goes_on_with_what_is_done(cluster, tmp_path, removed):
+def test_a_later_run_reuses_finished_work(cluster, tmp_path, removed):
     work = Work(tmp_path / "job")
     step = None
     seen = []
@@ -61,7 +61,7 @@ def test_a_later_run_goes_on_with_what_is_done(cluster, tmp_path, removed):
     assert watcher.count == (6 + PARTITIONS if removed else 0)
 
 
-def test_a_later_run_makes_again_what_the_driver_has_used_up(cluster, tmp_path):
+def test_a_later_run_recomputes_outputs_that_the_driver_consumed(cluster, tmp_path):
     """The outputs of the last step were read and removed, as for a result in memory, and then those of the first."""
     work = Work(tmp_path / "job")
 
@@ -102,7 +102,7 @@ def test_tasks_that_were_done_before_an_interrupt_are_not_done_again(cluster, tm
 
 
 @pytest.mark.slow
-def test_a_run_that_was_interrupted_in_the_second_half_is_gone_on_with(cluster, tmp_path):
+def test_a_run_interrupted_in_the_reduce_phase_resumes(cluster, tmp_path):
     def unhurried(record, ctx):
         time.sleep(0.3)
         yield 1, 1

@@ -18,7 +18,7 @@ from tests.distributed.small_cluster import wait_for
 KEY = b"k" * 32
 
 
-def test_a_member_that_takes_nothing(monkeypatch):
+def test_sending_tolerates_a_member_that_stops_reading(monkeypatch):
     """The server's thread waits in its callback, so the connection fills up."""
     heard = []
     loop = EventLoop()
@@ -49,7 +49,7 @@ def test_a_member_that_takes_nothing(monkeypatch):
     loop.close()
 
 
-def test_what_a_member_hears_is_older_than_what_it_does_next(monkeypatch):
+def test_a_received_message_advances_the_clock_of_a_member(monkeypatch):
     """Both clocks stand still, and that of the speaker is 0.4 s ahead."""
     speaker = ProcessClock(lambda: 1_400_000_000)
     listener = ProcessClock(lambda: 1_000_000_000)

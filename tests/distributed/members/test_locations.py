@@ -52,7 +52,7 @@ def output(task, attempt=1):
     return HeldFile(f"p0.0.{task}.{attempt}", 9, b"c" * 8)
 
 
-def test_outputs_are_found_with_all_who_have_them(node, monkeypatch):
+def test_an_output_lookup_returns_all_holders(node, monkeypatch):
     monkeypatch.setattr("mrcore.distributed.members.own_entries.WRITE_S", 0)
     one, two = workers(node, "a", "b")
     for task in (0, 1, BLOCK):
@@ -81,7 +81,7 @@ def test_outputs_are_found_with_all_who_have_them(node, monkeypatch):
 
 
 @pytest.mark.parametrize("join", [join_entries, lambda old, new: new])
-def test_who_writes_last_does_not_hide_the_others(join):
+def test_the_last_writer_does_not_hide_other_holders(join):
     """That is what the CRDT is for: without it, a reader does not find who alone still has an output."""
     node = FakeNode(join)
     for task, worker in enumerate(workers(node, "a", "b")):
@@ -105,7 +105,7 @@ def test_few_entries_are_asked_for_at_a_time(node, monkeypatch):
     assert len(asked) == 2 * OPEN_MAX, "others now"
 
 
-def test_nonsense_in_an_entry_is_left_out(node):
+def test_invalid_data_in_an_entry_is_ignored(node):
     holders = ORMap(ORSet())
     me = Replica(1, "x")
     values = ["text", ("a", 1), ("a", 1, -5, b"c" * 8, "a:1"), ("a", 2, 9, b"short", "a:1"), ("a", 3, 9, b"c" * 8, "")]
@@ -118,7 +118,7 @@ def test_nonsense_in_an_entry_is_left_out(node):
     assert found(node, [0]) == {}
 
 
-def test_entries_end_by_themselves():
+def test_location_entries_expire():
     holders = ORMap(ORSet())
     delta = holders.update(1, ORSet.add, Replica(1, "x"), "v")
     joined = join_entries(encode_entry(holders, 50), encode_entry(delta, 60))

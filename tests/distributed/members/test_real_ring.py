@@ -22,13 +22,13 @@ def play(folder, size, reads, keys=50):
 
 
 @pytest.mark.slow
-def test_two_of_six_may_die_while_others_read(tmp_path):
+def test_reads_survive_the_loss_of_two_of_six_members(tmp_path):
     assert play(str(tmp_path), 6, 600) == []
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(600)
-def test_two_of_eight_may_die_during_ten_thousand_reads(tmp_path, record_property):
+def test_ten_thousand_reads_survive_the_loss_of_two_of_eight_members(tmp_path, record_property):
     assert play(str(tmp_path), 8, 10_000) == []
     record_property("soak", "10,000 reads, none wrong")
 

@@ -103,7 +103,7 @@ def test_members_and_guests_find_what_was_written(bus):
     assert all(end.predecessor for end in seen)
 
 
-def test_who_leaves_hands_over_and_comes_back_as_another(bus):
+def test_a_leaving_member_hands_over_and_rejoins_with_a_new_incarnation(bus):
     one, two, *_ = bus.rings.values()
     for place in range(20):
         assert bus.ask(one, "write", place << 59, entry("v")).hosts == 3
@@ -118,7 +118,7 @@ def test_who_leaves_hands_over_and_comes_back_as_another(bus):
         assert bus.ask(two, "read", place << 59).state
 
 
-def test_all_who_were_cut_off_from_all_make_another_ring(bus):
+def test_fully_isolated_members_form_a_new_ring(bus):
     """Each has lost its whole list, and has a new life by then. The next ring has to be made with that."""
     for ring in bus.rings.values():
         for _ in range(3):
@@ -149,7 +149,7 @@ def test_a_member_that_the_others_have_lost_joins_again(bus, monkeypatch):
     assert lost.me.life > life
 
 
-def test_other_rings_and_false_places_count_for_nothing(bus):
+def test_foreign_rings_and_forged_positions_are_ignored(bus):
     one, two, *_ = bus.rings.values()
     question = messages.Fetch(two.node.me, one.node.me, 1, 5)
     bus.said.clear()

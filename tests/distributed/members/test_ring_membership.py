@@ -32,7 +32,7 @@ def test_a_coordinator_that_has_just_started_waits_for_news_of_an_older_ring():
     assert membership.ring == 5
 
 
-def test_who_comes_later_or_is_in_another_ring_is_asked_in():
+def test_late_workers_and_members_of_other_rings_are_invited():
     membership = RingMembership(HOSTS, 0)
     there = workers(*"abcde", ring=5) | {"x": Contact("f", 1, ("f:1",)), "y": Contact("g", 1, ("g:1",), 4)}
     there["z"] = Contact("a", 1, ("a:2",))  # its host has a member already
@@ -56,7 +56,7 @@ def test_a_ring_with_too_few_hosts_is_given_up():
     assert [(one.to, one.ring) for one in membership.look(few, FEW_NS + 1, 7)] == [("w0", 0), ("w1", 0), ("w2", 0)]
 
 
-def test_contacts():
+def test_contacts_round_trip_through_text():
     rng = random.Random(1)
     for _ in range(200):
         addresses = tuple(f"10.0.0.{rng.randrange(256)}:{rng.randrange(1 << 16)}" for _ in range(rng.randrange(1, 5)))

@@ -24,7 +24,7 @@ def cluster(tmp_path, monkeypatch, request):
 
 
 @pytest.mark.slow
-def test_a_member_that_says_nonsense_ends_nobody(cluster):
+def test_an_invalid_member_address_crashes_no_peer(cluster):
     """Neither a record whose address leads nowhere, nor a worker with an address that nobody can name."""
     first, *others = [worker._members.node for worker in cluster.workers]
     seen = cluster.server.members
@@ -39,7 +39,7 @@ def test_a_member_that_says_nonsense_ends_nobody(cluster):
 
 
 @pytest.mark.sampled(2)
-def test_members_ring_and_holders(cluster, tmp_path, capfd):
+def test_cluster_commands_show_members_the_ring_and_holders(cluster, tmp_path, capfd):
     def run(*words):
         assert main(["cluster", *words]) == 0
         return capfd.readouterr().out

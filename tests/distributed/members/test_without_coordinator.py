@@ -42,7 +42,7 @@ def waiting_in(cluster):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("hosts", [4, 3])  # with three, there is no ring
-def test_attempts_fetch_to_the_end(tmp_path, monkeypatch, hosts):
+def test_attempts_finish_fetching_without_the_coordinator(tmp_path, monkeypatch, hosts):
     """The last map task ends when the coordinator is gone, so nobody tells the reduce task where its output is."""
     monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     go = tmp_path / "go"
@@ -87,7 +87,7 @@ def owner_of(node, key):
 
 @pytest.mark.soak
 @pytest.mark.timeout(180)
-def test_the_others_go_on_for_a_minute(tmp_path, monkeypatch, record_property):
+def test_workers_outlast_a_minute_without_the_coordinator(tmp_path, monkeypatch, record_property):
     """Then the job goes on with what was done: only the task that ran has to run again."""
     monkeypatch.setattr(ring_membership, "SETTLE_NS", 0)
     go = tmp_path / "go"

@@ -74,7 +74,7 @@ def listen(key, connection, number=0):
     return Listen(name_of_client(key.public), connection, number, key.sign(listening(BINDING)))
 
 
-def test_a_client_that_listens_late_hears_all(sessions):
+def test_a_client_that_listens_late_receives_all_messages(sessions):
     """The cluster has heard it by others, and this coordinator knows of its new connection before it says so."""
     key = SigningKey()
     connection = FakeConnection(sessions)
@@ -87,7 +87,7 @@ def test_a_client_that_listens_late_hears_all(sessions):
     assert connection.heard == [Identify(b"me"), first, second]
 
 
-def test_a_client_hears_its_next_connection_before_the_machine_knows_of_it(sessions):
+def test_a_new_connection_gets_messages_before_the_state_machine_knows_it(sessions):
     """While nobody agrees on anything, a coordinator looks at its clients all the same."""
     key = SigningKey()
     connection = FakeConnection(sessions)
@@ -116,7 +116,7 @@ def test_files_come_from_drivers_alone(sessions):
         assert sessions._owner.files == taken
 
 
-def test_a_client_that_takes_nothing_gets_no_more_files(sessions):
+def test_a_client_that_stops_reading_gets_no_more_files(sessions):
     connection = FakeConnection(sessions)
     connection.say(listen(SigningKey(), 1))
     connection.say(ask := AskPiece(BLOB, 0))
@@ -132,7 +132,7 @@ def test_a_connection_has_one_client(sessions):
     assert connection.end is End.OURS and len(sessions._clients) == 1
 
 
-def test_a_client_that_was_cut_off_because_it_takes_nothing_is_gone(sessions):
+def test_a_client_cut_off_for_not_reading_counts_as_gone(sessions):
     key = SigningKey()
     connection = FakeConnection(sessions)
     connection.say(listen(key, 1))
@@ -141,7 +141,7 @@ def test_a_client_that_was_cut_off_because_it_takes_nothing_is_gone(sessions):
     assert sessions._clients[name_of_client(key.public)].link is None
 
 
-def test_a_client_asks_in_no_other_name(sessions):
+def test_a_client_cannot_impersonate_another(sessions):
     """With ever new names, it could have any number of requests at a time."""
     key = SigningKey()
     asked = []

@@ -103,7 +103,7 @@ def play(one, workers, seconds):
         one.execute(second * SECOND, said)
 
 
-def test_a_restored_machine_says_the_same_from_then_on():
+def test_a_restored_state_machine_produces_the_same_messages():
     (first, outside) = machine()
     (second, others) = machine()
     workers = [Worker(name) for name in "abc"]
@@ -116,7 +116,7 @@ def test_a_restored_machine_says_the_same_from_then_on():
     assert others.said == outside.said and first.snapshot() == second.snapshot()
 
 
-def test_a_new_life_goes_on_with_what_was_done(monkeypatch):
+def test_a_state_machine_keeps_its_work_when_it_drops_its_event_history(monkeypatch):
     one, outside = machine()
     worker = Worker("a")
     play(one, [worker], 5)
@@ -130,7 +130,7 @@ def test_a_new_life_goes_on_with_what_was_done(monkeypatch):
     assert another.callers == {}
 
 
-def test_nobody_comes_in_without_a_signed_key():
+def test_a_client_without_a_signed_key_is_refused():
     one, _ = machine()
     for stranger in (Worker("a", authority=KEYS[0]), Worker("a", authority=SUBMIT), Worker("a", role=Role.PEER)):
         assert one.execute(SECOND, [stranger.say(register(stranger), is_new=True)]) == [REFUSED]
@@ -152,7 +152,7 @@ def test_one_coordinator_cannot_end_a_connection():
     assert one.callers == {} and outside.said[-1][4]
 
 
-def test_a_request_that_brings_a_defect_to_light_is_left_out(monkeypatch):
+def test_a_request_that_triggers_a_bug_is_skipped(monkeypatch):
     one, outside = machine()
     worker = Worker("a")
     real = ClusterServer.work
@@ -170,7 +170,7 @@ def test_a_request_that_brings_a_defect_to_light_is_left_out(monkeypatch):
     assert one.execute(5 * SECOND, [worker.say(register(worker), connection=2, is_new=True)]) == [DONE]
 
 
-def test_what_is_said_depends_on_no_hash_seed():
+def test_state_machine_output_does_not_depend_on_the_hash_seed():
     program = """
 from tests.distributed.pbft.test_cluster_machine import Worker, machine, play
 one, _ = machine()
@@ -222,7 +222,7 @@ def test_old_requests_cannot_be_played_again():
 REPLACED = msgspec.structs.replace(MEMBERS, serial=2, join=SigningKey().public, submit=SigningKey().public)
 
 
-def test_what_was_ordered_comes_to_the_same_under_new_keys():
+def test_ordered_requests_replay_to_the_same_state_under_new_keys():
     """Each coordinator has a checkpoint of its own age, and runs again what is behind that."""
     (old, _) = machine()
     (restored, _) = machine(REPLACED)
@@ -233,7 +233,7 @@ def test_what_was_ordered_comes_to_the_same_under_new_keys():
     assert old.callers and old.snapshot() == restored.snapshot() == rerun.snapshot()
 
 
-def test_old_keys_let_nobody_in_and_nobody_go_on():
+def test_old_keys_are_refused_for_new_and_existing_sessions():
     (old, _) = machine()
     (new, _) = machine(REPLACED)
     worker = Worker("a")

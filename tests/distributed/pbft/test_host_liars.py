@@ -64,7 +64,7 @@ def says_two_things(seat):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("lie", [starts_code_of_its_own, says_nothing, invents_what_workers_say, says_two_things])
-def test_a_job_is_right_though_the_one_that_leads_lies(group, tmp_path, lie):
+def test_a_job_is_correct_despite_a_lying_primary(group, tmp_path, lie):
     seat = group.seats[1]
     assert seat.runner.replica.views.primary == 0
     lie(seat)
@@ -72,7 +72,7 @@ def test_a_job_is_right_though_the_one_that_leads_lies(group, tmp_path, lie):
     assert not any("evil" in note for note in group.notes)
 
 
-def test_nothing_runs_that_the_one_that_leads_has_invented(group):
+def test_requests_forged_by_the_primary_never_run(group):
     honest = group.seats[2]
     signatures = []
     execute = honest.machine.execute

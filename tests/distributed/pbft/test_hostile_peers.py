@@ -18,7 +18,7 @@ from tests.distributed.pbft.small_pbft import SmallPbft
 
 
 @pytest.mark.parametrize("name", ["²", "9" * 5000], ids=["no number", "too long"])
-def test_a_coordinator_with_a_strange_number_ends_no_other_one(group, name):
+def test_a_coordinator_with_an_invalid_number_crashes_no_peer(group, name):
     liar = group.seats[1]
     other = group.seats[2]
     introduce = liar._introduction

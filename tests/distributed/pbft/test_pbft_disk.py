@@ -27,7 +27,7 @@ STATES = [
 
 
 @pytest.mark.parametrize("compact_bytes", [0, pbft_disk.COMPACT_BYTES])
-def test_each_write_counts_after_a_start(monkeypatch, compact_bytes):
+def test_each_write_survives_a_restart(monkeypatch, compact_bytes):
     monkeypatch.setattr(pbft_disk, "COMPACT_BYTES", compact_bytes)
     disk = MemoryDisk()
     known = PbftDisk(disk, 1)

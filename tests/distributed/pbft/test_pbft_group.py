@@ -54,7 +54,7 @@ def test_a_job_runs(group, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", some([1, 3], 0))
-def test_a_job_goes_on_when_a_coordinator_is_gone(group, tmp_path, number):
+def test_a_job_continues_when_a_coordinator_is_gone(group, tmp_path, number):
     """Number 1 leads first."""
     run_job(group, tmp_path / "first")
     begin = time.monotonic()
@@ -149,7 +149,7 @@ def test_rows_go_into_several_folders(group, tmp_path):
 
 
 @pytest.mark.slow
-def test_people_see_the_view_and_who_is_down(group, shell, tmp_path):
+def test_the_status_shows_the_view_and_unreachable_coordinators(group, shell, tmp_path):
     where = "--coordinator", str(group.addresses[0]), "--token-file", tmp_path / "keys" / "driver.keys"
     assert b"leads in view" in shell.run("cluster", "show", *where).out
     for number in (2, 4):

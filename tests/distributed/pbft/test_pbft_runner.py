@@ -26,7 +26,7 @@ def runner():
     runner.close()
 
 
-def test_a_coordinator_whose_clock_was_set_back_still_says_that_time_passes(runner):
+def test_a_coordinator_still_proposes_ticks_after_its_clock_is_set_back(runner):
     name = name_of_coordinator(1)
     later = time.time_ns() + 3600 * 10**9
     requests = runner.replica.execution.requests
@@ -46,7 +46,7 @@ def test_a_client_that_is_gone_is_named_once(runner):
 
 
 @pytest.mark.parametrize("data", [b"old", b"new"])
-def test_only_what_the_machine_admits_is_ordered(runner, data):
+def test_only_requests_that_the_state_machine_admits_are_ordered(runner, data):
     """Whether a client asks for it, another coordinator passes it on, or the one that leads proposes it."""
     replica = runner.replica
     primary = Outbox(0, [1, 2, 3], lambda data: b"")

@@ -31,7 +31,7 @@ def is_kept(vote, kept):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", some([1, 2], 0), ids=["primary", "backup"])
-def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_not_written(tmp_path, number):
+def test_a_coordinator_with_a_full_disk_exits_and_sends_no_unpersisted_vote(tmp_path, number):
     with contextlib.closing(SmallPbft(tmp_path, interval=2048)) as group:  # no checkpoint takes votes off the disk
         seat = group.seats[number]
         votes = []
@@ -66,7 +66,7 @@ def test_a_coordinator_whose_disk_is_full_ends_and_has_said_no_vote_that_it_has_
 
 
 @pytest.mark.slow
-def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
+def test_a_primary_that_was_stopped_continues_as_a_backup(group, tmp_path):
     seat = group.seats[1]
     is_stopped = threading.Event()
     goes_on = threading.Event()
@@ -84,7 +84,7 @@ def test_a_primary_that_was_stopped_goes_on_as_a_backup(group, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
-def test_a_primary_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
+def test_a_primary_may_fail_at_any_time_during_job_submission(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
     seats = list(group.seats.values())
     spread = QuorumFiles.spread
@@ -128,7 +128,7 @@ def test_a_coordinator_that_the_driver_gives_no_files_gets_them_from_the_others(
 
 
 @pytest.mark.slow
-def test_the_thread_of_a_worker_meets_no_link_that_is_half_made(group, tmp_path, monkeypatch):
+def test_a_worker_thread_never_sees_a_half_initialized_link(group, tmp_path, monkeypatch):
     make = ReplicaConnection.__init__
     ran = []
 

@@ -33,7 +33,7 @@ def link(tmp_path):
     link._connection.abort()
 
 
-def test_a_coordinator_that_says_much_fills_no_memory(link):
+def test_a_coordinator_flooding_messages_cannot_exhaust_memory(link):
     tracemalloc.start()
     try:
         for number in range(2, 66):
@@ -43,7 +43,7 @@ def test_a_coordinator_that_says_much_fills_no_memory(link):
         tracemalloc.stop()
 
 
-def test_what_two_coordinators_say_comes_in_its_order(link):
+def test_messages_confirmed_by_two_coordinators_are_delivered_in_order(link):
     said = (0, 2, b"b"), (1, 2, b"b"), (2, 1, b"x"), (0, 1, b"a"), (0, 1, b"x"), (3, 1, b"a")
     for coordinator, number, word in said:
         assert link._connection.receive() is None
@@ -60,7 +60,7 @@ class Lines:
         return True
 
 
-def test_another_coordinator_is_asked_if_one_gives_what_nobody_wants(monkeypatch):
+def test_another_coordinator_is_asked_if_one_sends_unrequested_data(monkeypatch):
     now = [0.0]
     monkeypatch.setattr(quorum_files.time, "monotonic", lambda: now[0])
     got = []
@@ -77,7 +77,7 @@ def test_another_coordinator_is_asked_if_one_gives_what_nobody_wants(monkeypatch
     assert got[1:] == [BlobPiece("a" * 64, 0, b"x")] and files.due == NEVER
 
 
-def test_a_coordinator_that_asks_for_much_fills_no_memory():
+def test_a_coordinator_flooding_requests_cannot_exhaust_memory():
     files = QuorumFiles(Lines(), 4, 3, lambda message: None)
     for offset in range(1000):
         files.hear(0, AskPiece("a" * 64, offset))
@@ -85,7 +85,7 @@ def test_a_coordinator_that_asks_for_much_fills_no_memory():
     assert len(files._askers) == quorum_files.ASKS_MAX + 1
 
 
-def test_a_driver_hears_why_its_job_does_not_begin():
+def test_a_driver_receives_the_reason_why_its_job_does_not_start():
     """The disks of two coordinators may be full."""
     files = QuorumFiles(lines := Lines(), 4, 3, print)
     told = []

@@ -79,7 +79,7 @@ def test_the_records_of_a_compressed_part_are_the_lines_of_its_text(keys, tmp_pa
         check(write_output(keys, tmp_path / "two", {"part-00000.gz": gzip.compress(b"a\t1\nb\t2\n", mtime=0)}))
 
 
-def test_anybody_can_check_an_output(output, monkeypatch):
+def test_another_user_can_verify_an_output(output, monkeypatch):
     stranger = os.geteuid() + 1
     for name in ("getuid", "geteuid"):
         monkeypatch.setattr(os, name, lambda: stranger)
@@ -177,14 +177,14 @@ def test_a_part_cannot_get_another_name(output, name):
 
 
 @pytest.mark.parametrize("name", ["part-00001", "_receipt.json", "_manifest.json"])
-def test_nobody_waits_for_a_pipe(output, name):
+def test_a_fifo_in_an_output_is_refused_without_blocking(output, name):
     (output / name).unlink()
     os.mkfifo(output / name)
     with pytest.raises((CorruptionError, InputError), match=name):
         check(output)
 
 
-def test_a_receipt_that_is_nested_without_end_is_none(output):
+def test_a_too_deeply_nested_receipt_is_invalid(output):
     (output / "_receipt.json").write_text('{"a":' + "[" * 200_000)
     with pytest.raises(InputError, match="invalid receipt"):
         check(output)

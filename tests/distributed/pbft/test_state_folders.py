@@ -44,7 +44,7 @@ def test_the_directory_of_another_log_is_refused(run, own, other):
     run(own)
 
 
-def test_a_coordinator_that_may_not_found_a_group_goes_on_alone(run):
+def test_a_coordinator_that_may_not_found_a_group_continues_alone(run):
     run("file")
     with pytest.raises(UsageError, match="only its own address"):
         run("raft")

@@ -14,7 +14,7 @@ SECOND = 10**9
 
 
 @pytest.mark.slow
-def test_jobs_run_though_the_order_is_an_hour_ahead(group, tmp_path, monkeypatch):
+def test_jobs_run_although_consensus_time_is_an_hour_ahead(group, tmp_path, monkeypatch):
     fast = SimpleNamespace(monotonic_ns=time.monotonic_ns, time_ns=lambda: time.time_ns() + 3600 * SECOND)
     with monkeypatch.context() as patch:
         patch.setattr(pbft_runner, "time", fast)

@@ -77,7 +77,7 @@ class Stopping(Watcher):
 
 
 @pytest.mark.slow
-def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
+def test_a_job_continues_when_its_leader_is_gone(group, tmp_path):
     run_job(group, tmp_path / "first")
     before = group.leader
     secret = group.server.backend.secret
@@ -90,7 +90,7 @@ def test_a_job_goes_on_when_its_leader_is_gone(group, tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("moment", ["before", "between", "after"])
-def test_a_leader_may_go_at_any_time_while_a_job_is_submitted(group, tmp_path, monkeypatch, moment):
+def test_a_leader_may_fail_at_any_time_during_job_submission(group, tmp_path, monkeypatch, moment):
     """Before a quorum has the job's files, when it has them and not the job, and when it has both."""
     leader = group.leader
     spread = RaftBackend.spread
@@ -127,7 +127,7 @@ def test_workers_check_each_other_through_a_change_of_leader(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_coordinator_that_was_away_gets_what_the_log_has_come_to(group, tmp_path, monkeypatch):
+def test_a_returning_coordinator_catches_up_from_a_snapshot(group, tmp_path, monkeypatch):
     monkeypatch.setattr(raft_coordinator, "COMPACT_BYTES", 100)
     leader = group.leader
     away = next(number for number in group.seats if number != leader)
@@ -142,7 +142,7 @@ def test_a_coordinator_that_was_away_gets_what_the_log_has_come_to(group, tmp_pa
 
 
 @pytest.mark.slow
-def test_a_coordinator_whose_disk_fails_ends_and_the_others_go_on(group, tmp_path, monkeypatch):
+def test_a_coordinator_whose_disk_fails_ends_and_the_others_continue(group, tmp_path, monkeypatch):
     seat = group.seats[group.leader]
     sync = RealFile.sync
 
@@ -161,7 +161,7 @@ def test_a_coordinator_whose_disk_fails_ends_and_the_others_go_on(group, tmp_pat
     ("how", "why"),
     [("another list", "--peers"), ("another number", "--id"), ("an empty directory", "may have forgotten a vote")],
 )
-def test_who_must_not_vote_is_not_heard(group, tmp_path, how, why):
+def test_a_wiped_or_misconfigured_voter_is_refused(group, tmp_path, how, why):
     number = next(number for number in group.seats if number != group.leader)
     group.stop_seat(number)
     if how == "an empty directory":

@@ -17,7 +17,7 @@ SAME = {"1": "1", "2": "2", "3": "3"}
         (SAME | {"4": "4.y"}, [Group(("1", "2", "3"), ("4.y",)), Group(("1", "2", "3", "4.y"))]),
     ],
 )
-def test_steps(here, steps):
+def test_membership_changes_proceed_in_the_expected_steps(here, steps):
     group = Group(("1", "2", "3"))
     found = []
     while (after := next_group(group, here)) is not None:

@@ -12,7 +12,7 @@ from tests.distributed.small_cluster import wait_for
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["the folder is gone", "the file is gone", "it is damaged"])
-def test_who_has_lost_its_log_is_refused_until_it_joins_as_a_new_voter(group, how):
+def test_a_coordinator_without_its_log_is_refused_until_it_joins_as_a_new_voter(group, how):
     number = next(number for number in group.seats if number != group.leader)
     wait_for(lambda: group.seats[number].runner.has_begun)
     group.stop_seat(number)

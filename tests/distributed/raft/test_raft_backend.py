@@ -17,7 +17,7 @@ from tests.distributed.raft.small_group import free_addresses
 from tests.distributed.small_cluster import wait_for
 
 
-def test_a_worker_that_comes_while_its_coordinator_ends_hears_of_that(monkeypatch):
+def test_a_worker_that_connects_during_coordinator_shutdown_is_notified(monkeypatch):
     """Otherwise it would wait for an answer."""
     monkeypatch.setattr(RaftBackend, "count_voters", lambda backend: None)
     leader = SimpleNamespace(blobs=None, addresses=())

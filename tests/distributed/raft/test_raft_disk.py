@@ -39,7 +39,7 @@ def states():
         yield disk, known.state
 
 
-def test_each_write_counts_after_a_start():
+def test_each_write_survives_a_restart():
     for disk, state in states():
         assert RaftDisk(copy.deepcopy(disk), 2, lambda: Snapshot(0, 0, Group(("9",)), b"")).state == state
     assert state.term == 3 and state.vote == "1" and state.snapshot.data == b"ac"

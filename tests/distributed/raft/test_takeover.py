@@ -29,7 +29,7 @@ class Leader:
         self.fetches.append(told)
 
 
-def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch):
+def test_a_takeover_waits_for_committed_entries_and_job_files(monkeypatch):
     monkeypatch.setattr(takeover, "uncertainty", lambda: IntervalClock(0, is_exact=True))
     leader = Leader(0)
     waiting = Takeover(leader, 1)
@@ -41,7 +41,7 @@ def test_it_must_know_all_that_was_final_and_have_the_files_of_jobs(monkeypatch)
     assert waiting.is_over(8) and not leader.reads
 
 
-def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
+def test_a_takeover_waits_until_the_last_write_is_past_on_every_clock(monkeypatch):
     """The clock of the last leader is ahead by 200 ms, and both know their clocks to 100 ms."""
     now = [time.time_ns()]
     monkeypatch.setattr(takeover.time, "time_ns", lambda: now[0])
@@ -63,6 +63,6 @@ def test_what_it_shows_was_written_in_the_past_by_any_clock(monkeypatch):
     ("known", "wrong_ms"),
     [(KernelClock(3 * MS, True), 3), (KernelClock(3 * MS, False), 250), (KernelClock(9000 * MS, True), 250)],
 )
-def test_a_clock_is_as_wrong_as_the_system_says_but_not_more_than_a_cluster_bears(monkeypatch, known, wrong_ms):
+def test_clock_uncertainty_comes_from_the_kernel_and_is_capped(monkeypatch, known, wrong_ms):
     monkeypatch.setattr(takeover, "kernel_clock", lambda: known)
     assert uncertainty().uncertainty_ns == wrong_ms * MS

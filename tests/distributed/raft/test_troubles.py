@@ -65,7 +65,7 @@ def test_new_coordinators_that_do_not_say_that_they_join_form_no_group_of_their_
 
 
 @pytest.mark.slow
-def test_who_was_away_gets_the_files_of_jobs(group, tmp_path):
+def test_a_returning_coordinator_gets_the_job_files(group, tmp_path):
     """One was away when the job came, and another one has lost its disk: then the only one goes that had the files."""
     leader = group.leader
     one, two = [number for number in group.seats if number != leader]
@@ -112,7 +112,7 @@ def test_an_old_server_writes_nothing_when_its_coordinator_leads_again(group):
 
 
 @pytest.mark.slow
-def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_path, monkeypatch):
+def test_a_clock_that_was_an_hour_ahead_does_not_block_leadership(group, tmp_path, monkeypatch):
     class Clock:
         monotonic = time.monotonic
         time_ns = staticmethod(lambda: time.time_ns() + 3600 * 10**9)
@@ -126,7 +126,7 @@ def test_a_clock_that_was_an_hour_ahead_keeps_nobody_from_leading(group, tmp_pat
 
 @pytest.mark.slow
 @pytest.mark.parametrize("error", some([MrcoreError("no room for a thread"), OSError(24, "Too many open files")], 1))
-def test_who_cannot_run_the_cluster_at_once_tries_again(group, monkeypatch, error):
+def test_a_leader_retries_a_failed_server_start(group, monkeypatch, error):
     real = ClusterServer.__init__
     errors = [error]
 
@@ -141,7 +141,7 @@ def test_who_cannot_run_the_cluster_at_once_tries_again(group, monkeypatch, erro
 
 
 @pytest.mark.slow
-def test_others_may_call_while_a_coordinator_begins(tmp_path, monkeypatch):
+def test_peers_may_connect_while_a_coordinator_starts(tmp_path, monkeypatch):
     class Slow(BlobCopies):
         def __init__(self, *how):
             time.sleep(0.3)  # the others are there, and answer at once

@@ -25,7 +25,7 @@ class Line:
         self.sent += data
 
 
-def test_what_an_attempt_notes_without_a_connection_is_said_before_its_end_and_has_its_own_time():
+def test_offline_notes_are_sent_before_the_attempt_result_with_their_own_time():
     loop = SimpleNamespace(soon=lambda call: None, watch=lambda *_: None)
     owner = SimpleNamespace(running=tuple, new_files=lambda **_: (), link_changed=lambda *_: None)
     link = CoordinatorLink(loop, Facts("w", 1, 1 << 20, "host", (), ""), owner, lambda *_: None)

@@ -55,12 +55,12 @@ def test_a_list_is_the_same_for_the_same_files_and_outlives_the_worker(tmp_path)
 
 
 @pytest.mark.parametrize("path, why", [("/no/such", "No such file"), ("a/b", "absolute"), ("/dev/zero", "as a file")])
-def test_what_cannot_be_read_is_said_in_words(tmp_path, path, why):
+def test_an_unreadable_path_is_reported_with_the_reason(tmp_path, path, why):
     _, find = lists_in(tmp_path)
     assert why.lower() in find(path).lower()
 
 
-def test_a_worker_that_is_asked_too_much_says_so_at_once(tmp_path, monkeypatch):
+def test_an_overloaded_worker_refuses_a_request_at_once(tmp_path, monkeypatch):
     monkeypatch.setattr(input_lists, "WAITING_MAX", 0)
     _, find = lists_in(tmp_path)
     assert "too many file" in find("/")

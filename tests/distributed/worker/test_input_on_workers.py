@@ -52,7 +52,7 @@ def ends_of(name, path):
 @pytest.mark.parametrize(
     ("name", "is_near"), thinned(["words.txt", "words.txt.gz", "rows.csv", "rows.jsonl"], [True, False])
 )
-def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, name, is_near):
+def test_a_job_reads_input_from_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, name, is_near):
     monkeypatch.setattr(csv_splits, "DRIVER_BYTES", 0)  # workers find the row boundaries, as of a large file
     if not is_near:  # as if the file were on another machine than the tasks
         monkeypatch.setattr(job_here, "state_here", lambda sent: None)
@@ -69,7 +69,7 @@ def test_input_on_the_disk_of_a_worker(cluster, tmp_path, disk, monkeypatch, nam
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("verb", ["head", "schema"])
-def test_verbs_without_a_cluster_look_at_input_there_if_the_environment_names_one(cluster, disk, shell, verb):
+def test_local_verbs_read_worker_input_if_the_environment_names_a_cluster(cluster, disk, shell, verb):
     token = os.fsdecode(cluster.folder + b"/token")
     shell.env |= {"MRCORE_COORDINATOR": cluster.server.addresses[0], "MRCORE_TOKEN_FILE": token}
     here = f"{disk}/rows.csv"
@@ -80,7 +80,7 @@ def test_verbs_without_a_cluster_look_at_input_there_if_the_environment_names_on
 
 
 @pytest.mark.slow
-def test_files_there_that_databricks_has_not_committed_are_skipped(cluster, tmp_path):
+def test_uncommitted_databricks_files_on_a_worker_are_skipped(cluster, tmp_path):
     table = tmp_path / "table"
     table.mkdir()
     for name in "part-tid-1-a.csv", "part-tid-1-b.csv", "part-tid-2-a.csv":
@@ -94,7 +94,7 @@ def test_files_there_that_databricks_has_not_committed_are_skipped(cluster, tmp_
 
 
 @pytest.mark.slow
-def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
+def test_unusable_worker_input_is_refused_with_the_reason(cluster, tmp_path, disk, monkeypatch):
     monkeypatch.setattr(remote_files, "_finders", [])
     host = socket.gethostname()
     with pytest.raises(InputError, match="no cluster"):
@@ -116,7 +116,7 @@ def test_input_there_is_refused_in_words(cluster, tmp_path, disk, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_folder_there_is_read_by_the_rules_of_one_here(cluster, tmp_path, capsys):
+def test_a_folder_on_a_worker_is_read_like_a_local_one(cluster, tmp_path, capsys):
     files = {
         "k=a/rows.csv": "v\n1\n".encode("utf-16"),
         "README.md": b"# x\n",

@@ -115,7 +115,7 @@ def test_a_process_that_dies_is_a_failure_at_its_record(here):
 
 
 @pytest.mark.slow
-def test_a_process_that_somebody_has_stopped_is_killed(here, monkeypatch):
+def test_a_suspended_task_process_is_killed(here, monkeypatch):
     def stop(record, ctx):
         os.kill(os.getpid(), signal.SIGSTOP)
 

@@ -63,7 +63,7 @@ def context_with(**fields):
     ],
     ids=["no msgpack", "other types", "a blob elsewhere", "a size below 0"],
 )
-def test_a_context_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, context):
+def test_an_invalid_context_fails_its_attempt(tmp_path, context):
     machine = Machine(tmp_path)
     machine.there.put(name := name_of_bytes(context), context)
     machine.start(task_with((name, len(context)), encode_spec(counting(0, Span(PATH, 0, 5, 5)))))
@@ -75,7 +75,7 @@ def test_a_context_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, context)
 @pytest.mark.parametrize(
     "task", [b"", b"\xc1", task_with((name_of_bytes(context_with()), len(context_with())), b"\x90")]
 )
-def test_a_task_that_cannot_be_is_a_failure_of_its_attempt(tmp_path, task):
+def test_an_invalid_task_fails_its_attempt(tmp_path, task):
     machine = Machine(tmp_path)
     machine.there.put(name_of_bytes(context_with()), context_with())
     machine.start(task)

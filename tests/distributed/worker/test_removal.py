@@ -15,7 +15,7 @@ class Loop:
         self.soon = self.calls.put
 
 
-def test_files_of_a_step_go_and_give_their_bytes_back_and_later_ones_stay(tmp_path):
+def test_removing_a_step_frees_its_files_and_keeps_later_ones(tmp_path):
     folder = tmp_path / "job"
     disk = DiskBudget.create(os.fsencode(tmp_path / "disk"), None)
     loop = Loop()

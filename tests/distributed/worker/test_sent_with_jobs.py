@@ -104,7 +104,7 @@ def test_a_changed_data_file_is_another_job(tmp_path, rates):
         ({"files": [__file__]}, "more than 100 data files, or"),
     ],
 )
-def test_what_cannot_be_sent_is_refused_without_its_value(monkeypatch, sent, said):
+def test_an_unsendable_setting_is_refused_without_showing_its_value(monkeypatch, sent, said):
     monkeypatch.setattr(attachments, "FILES_BYTES_MAX", 100)
     with pytest.raises(mr.MrcoreError, match=said) as raised:
         options_of(mr.Local(**sent))

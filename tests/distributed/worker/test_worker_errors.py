@@ -33,7 +33,7 @@ def full(*_, **how):
     ],
     ids=["keys", "cancel", "inputs"],
 )
-def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monkeypatch, message):
+def test_an_error_in_one_job_does_not_stop_the_worker(tmp_path, monkeypatch, message):
     cluster = SmallCluster(tmp_path, workers=1)
     loop = worker_pool().loop
     done = threading.Event()
@@ -50,7 +50,7 @@ def test_what_cannot_be_done_for_one_job_does_not_end_the_worker(tmp_path, monke
     cluster.close()
 
 
-def test_a_job_whose_folder_somebody_has_removed_is_forgotten_all_the_same(tmp_path):
+def test_a_job_whose_folder_was_deleted_is_still_forgotten(tmp_path):
     cluster = SmallCluster(tmp_path, workers=1)
     worker = cluster.workers[0]
     loop = worker_pool().loop
@@ -62,7 +62,7 @@ def test_a_job_whose_folder_somebody_has_removed_is_forgotten_all_the_same(tmp_p
     cluster.close()
 
 
-def test_who_has_too_many_open_files_cannot_dial_now_and_may_try_again(monkeypatch):
+def test_dialling_with_too_many_open_files_is_a_retryable_error(monkeypatch):
     def fail(*_):
         raise OSError(errno.EMFILE, "Too many open files")
 

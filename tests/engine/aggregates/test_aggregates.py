@@ -148,7 +148,7 @@ def stored(aggregate, values):
 
 @pytest.mark.slow
 @each("name", AGGREGATES)
-def test_value_by_value_it_comes_to_the_states_and_results_of_whole_groups(name):
+def test_adding_values_one_by_one_gives_the_states_and_results_of_whole_groups(name):
     aggregate, wanted = AGGREGATES[name]
 
     def state_of(values):
@@ -169,7 +169,7 @@ def test_value_by_value_it_comes_to_the_states_and_results_of_whole_groups(name)
     check()
 
 
-def test_of_no_values():
+def test_each_aggregate_has_a_defined_result_for_no_values():
     nothing = {name: aggregate.finish(aggregate.zero()) for name, (aggregate, _) in AGGREGATES.items()}
     assert {name for name, value in nothing.items() if value is None} == {
         "Mean",
@@ -189,7 +189,7 @@ def test_of_no_values():
         assert same(aggregate.finish(aggregate.merge(empty, aggregate.add(aggregate.zero(), 5))), wanted([5])), name
 
 
-def test_correlations_of_pairs_in_any_grouping():
+def test_correlation_does_not_depend_on_the_grouping():
     rng = random.Random(3)
     for count in (1, 2, 3, 50):
         x = [rng.choice([rng.randrange(9), rng.gauss(0, 1e-9)]) for _ in range(count)]
@@ -221,7 +221,7 @@ def test_quantiles_follow_the_decimal_digits_of_their_place():
 
 
 @each("name", AGGREGATES)
-def test_many_values_in_many_parts(name):
+def test_aggregates_of_many_values_are_correct_in_many_parts(name):
     aggregate, wanted = AGGREGATES[name]
     rng = random.Random(5)
     values = [rng.choice([rng.randrange(-9, 9), rng.getrandbits(80), rng.uniform(-1e18, 1e18)]) for _ in range(500)]
@@ -231,7 +231,7 @@ def test_many_values_in_many_parts(name):
 
 
 @each("value", [0, -1, (1 << 63) - 1, 1 << 63, -(1 << 200), 0.1, -0.0, True, math.inf, -math.inf])
-def test_one_value(value):
+def test_aggregates_of_a_single_value_are_correct(value):
     assert aggregated(mr.Sum(), [value]) == value
     for name in ("Min", "Max", "First"):
         assert same(aggregated(AGGREGATES[name][0], [value]), value)
@@ -263,7 +263,7 @@ LARGEST = 1.7976931348623157e308
         ([math.inf, -(1 << 2000)], math.inf),
     ],
 )
-def test_sums_at_the_edges_of_numbers(values, total):
+def test_sums_of_extreme_numbers_are_exact(values, total):
     for order in (values, values[::-1]):
         for cuts in ([], range(1, len(values))):
             assert same(aggregated(mr.Sum(), order, list(cuts)), total)
@@ -285,19 +285,19 @@ def test_sums_at_the_edges_of_numbers(values, total):
         ([True, False], 0.5),
     ],
 )
-def test_means_at_the_edges_of_numbers(values, mean):
+def test_means_of_extreme_numbers_are_exact(values, mean):
     for cuts in ([], range(1, len(values))):
         assert same(aggregated(mr.Mean(), values, list(cuts)), mean)
 
 
 @each("aggregate", [mr.Min(), mr.Max()])
 @each("values", [[math.nan], [1.0, math.nan], [math.nan, 1.0]])
-def test_nan_has_no_place_in_an_order(aggregate, values):
+def test_ordering_aggregates_refuse_nan(aggregate, values):
     with pytest.raises(YieldError, match="NaN"):
         aggregated(aggregate, values)
 
 
-def test_of_equal_values_the_first_one():
+def test_ties_keep_the_first_value():
     for cuts in ([], [1], [1, 2]):
         for aggregate in (mr.Min(), mr.Max()):
             assert type(aggregated(aggregate, [1, 1.0, True], cuts)) is int
@@ -306,7 +306,7 @@ def test_of_equal_values_the_first_one():
     assert aggregated(mr.First(), [None, 1], [1]) is None
 
 
-def test_least_and_largest_of_what_is_no_number():
+def test_min_and_max_work_on_non_numeric_values():
     for values in (["b", "a", "c", "a\0"], [b"\xff", b"", b"a"], [(1, "a"), (0, "z"), (1, "")], [[2], [1], [1, 0]]):
         assert aggregated(mr.Min(), values, [1]) == min(values)
         assert aggregated(mr.Max(), values, [1]) == max(values)
@@ -314,12 +314,12 @@ def test_least_and_largest_of_what_is_no_number():
 
 @each("aggregate", [mr.Sum(), mr.Mean()])
 @each("values", [["a"], [1, None], [1, "a"], [(1,)], [1j]])
-def test_what_cannot_be_added_is_refused_by_its_type(aggregate, values):
+def test_a_value_that_cannot_be_added_is_refused_with_its_type(aggregate, values):
     with pytest.raises(YieldError, match=f"needs (ints or floats|numbers), got {type(values[-1]).__name__}"):
         aggregated(aggregate, values)
 
 
-def test_the_parts_of_a_group_are_not_told_from_its_values_by_their_look():
+def test_a_value_that_looks_like_a_partial_state_stays_a_value():
     """A user's tuple like the state of a mean stays a value."""
     with pytest.raises(YieldError):
         aggregated(mr.Mean(), [(2, 3)])
@@ -359,7 +359,7 @@ def test_a_zero_that_is_no_function_is_not_shared():
         (lambda: check_aggregate(mr.median("v")), "remove the column"),
     ],
 )
-def test_what_is_no_aggregate_is_refused(made, said):
+def test_an_invalid_aggregate_is_refused(made, said):
     with pytest.raises(UsageError) as caught:
         made()
     assert said in str(caught.value)
@@ -378,7 +378,7 @@ def test_aggregates_say_what_they_are():
 
 
 @each("aggregate", [mr.TopK(1), mr.TopK(3), mr.TopK(2, key=lambda value: -value)])
-def test_the_largest_of_nan_are_refused_as_their_order_would_be_that_of_the_splits(aggregate):
+def test_top_k_refuses_nan(aggregate):
     with pytest.raises(YieldError, match="TopK of NaN"):
         aggregate.fold([2.0, math.nan, 1.0])
     assert aggregate.fold([2.0, math.inf]) == sorted([2.0, math.inf], key=aggregate.key, reverse=True)[: aggregate.k]
@@ -413,7 +413,7 @@ class Even(mr.TopK):
     ("aggregate", "result"),
     [(Negative(), 3), (Absolute(), 4), (Doubled(), 4), (Joined(), "1+-4"), (Even(3), [-4]), (mr.Sum(), -3)],
 )
-def test_the_engine_calls_what_a_class_of_the_users_replaces(aggregate, result):
+def test_the_engine_calls_methods_that_a_user_subclass_overrides(aggregate, result):
     pairs = mr.from_items([("a", 1), ("a", -4)])
     assert pairs.reduce_by_key(aggregate).collect(mr.Inline()) == [("a", result)]
     assert pairs.checkpoint().union(mr.from_items([])).reduce_by_key(aggregate).collect(mr.Inline()) == [("a", result)]

@@ -90,7 +90,7 @@ def numbers(tmp_path_factory):
     return mr.read_csv(path, types={"k": "int", "x": "float", "n": "int"}), rows
 
 
-def test_native_code_and_functions_are_as_near(numbers):
+def test_both_tiers_give_the_same_approximate_quantiles(numbers):
     read, rows = numbers
     made = {f"{name}{place}": mr.quantile(name, place, approx=True) for name in "xn" for place in PLACES}
     native = read.group_by("k").agg(**made)
@@ -117,7 +117,7 @@ def test_native_code_and_functions_are_as_near(numbers):
         lambda read: read.join(read.where(mr.col("n") > 9), on="k", how="semi"),
     ],
 )
-def test_behind_other_steps(numbers, rows):
+def test_approximate_quantiles_work_after_other_steps(numbers, rows):
     """The exact quantile of the same rows says what comes out."""
     groups = rows(numbers[0]).group_by("k")
     names = ("x", "n")
@@ -128,7 +128,7 @@ def test_behind_other_steps(numbers, rows):
     assert repr(found) == repr(exact)
 
 
-def test_a_value_in_an_object(tmp_path):
+def test_approximate_quantiles_work_on_a_nested_field(tmp_path):
     lines = [json.dumps({"k": 1, "user": {"ms": number / 3}}) + "\n" for number in range(900)]
     (tmp_path / "x.jsonl").write_text("".join(lines))
     groups = mr.read_jsonl(tmp_path / "x.jsonl").group_by("k")
@@ -136,7 +136,7 @@ def test_a_value_in_an_object(tmp_path):
     assert found == {"k": 1, "q": bucket_of(449 / 3), "all": 899 / 3}
 
 
-def test_only_counts_of_buckets_travel(tmp_path):
+def test_only_bucket_counts_are_shuffled(tmp_path):
     rng = random.Random(1)
     (tmp_path / "x.csv").write_text("k,v\n" + "".join(f"a,{rng.uniform(1, 1000)}\n" for _ in range(20_000)))
     groups = mr.read_csv(tmp_path / "x.csv").group_by("k")
@@ -156,7 +156,7 @@ def test_functions_keep_one_state_of_many_rows():
 
 
 @each("value", ["1", None, b"1", (1,), 1j])
-def test_what_is_no_number_is_refused(value):
+def test_approximate_quantiles_refuse_non_numeric_values(value):
     with pytest.raises(YieldError, match=f"needs numbers, got {type(value).__name__}"):
         mr.Quantile(0.5, approx=True).fold([1, value])
 

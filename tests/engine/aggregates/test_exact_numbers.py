@@ -56,7 +56,7 @@ CASES += [[LARGEST, LARGEST, 2**53 + 1], [2**1024, -1.0], [10**400, -(10**400), 
 CASES += [drawn(random.Random(seed)) for seed in range(400)]
 
 
-def test_the_fold_of_values_and_of_states_is_the_exact_one():
+def test_folds_of_values_and_of_states_are_exact():
     for values in CASES:
         for cut in range(len(values)):
             for kind, exact in (("mean", exact_mean), ("sum", exact_sum)):
@@ -74,7 +74,7 @@ def collected(pairs, aggregate, how):
 
 
 @each("how", ["inline", "behind a shuffle", "workers"])
-def test_jobs_give_the_exact_one(how):
+def test_jobs_give_exact_numeric_results(how):
     pairs = [(key, value) for key, values in enumerate(CASES) for value in values]
     random.Random(3).shuffle(pairs)
     assert collected(pairs, mr.Mean(), how) == {key: exact_mean(values) for key, values in enumerate(CASES)}
@@ -101,7 +101,7 @@ class MeanOfBatches(MeanOfLines):
 
 
 @pytest.mark.parametrize("job", [MeanOfLines, MeanOfBatches])
-def test_means_of_lines_that_were_spilled_many_times(tmp_path, job):
+def test_means_stay_exact_through_many_spills(tmp_path, job):
     rng = random.Random(8)
     lines = [str(rng.getrandbits(rng.choice([8, 54, 60, 62]))) for _ in range(12_000)]
     (tmp_path / "in").write_text("\n".join(lines))

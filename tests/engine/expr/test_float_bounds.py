@@ -16,7 +16,7 @@ SCALES = {"int": 0, DECIMALS[2]: 2, DECIMALS[18]: 18}
 @given(st.sampled_from(list(SCALES)), UNITS, st.integers(-2, 2), st.floats(allow_nan=False), st.booleans())
 @example("int", (1 << 53) + 1, 0, 0.0, True)
 @example(DECIMALS[2], 5, 0, 0.05, False)
-def test_comparisons_without_floats(kind, units, more, other, near):
+def test_comparisons_rewritten_without_floats_give_the_same_result(kind, units, more, other, near):
     value: int | Decimal = units if kind == "int" else Decimal(units).scaleb(-SCALES[kind])
     literal = float(value) if near else other
     moved = min(max(units + more, -(1 << 63)), (1 << 63) - 1)

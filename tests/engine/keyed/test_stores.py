@@ -140,7 +140,7 @@ def test_a_merge_keeps_the_rows_that_expire_while_it_is_written(tmp_path):
     assert joined(rows, [(1001, 1), (1002, 0)]) == [1002]
 
 
-def test_damage_behind_a_restart_is_reported_with_the_file(tmp_path):
+def test_damage_after_a_restart_is_reported_with_the_file(tmp_path):
     folder = run_folder(tmp_path)
     values = KeyedValues(MEMORY, folder)
     values.table.put(b"key", state(0))

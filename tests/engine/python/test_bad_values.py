@@ -46,7 +46,7 @@ BAD = {
 
 
 @each("name", BAD)
-def test_it_names_the_record(tmp_path, name):
+def test_the_error_for_a_bad_value_names_its_record(tmp_path, name):
     path = tmp_path / "in"
     path.write_text("\n".join(LINES))
     made, aggregate = BAD[name]
@@ -59,7 +59,7 @@ def test_it_names_the_record(tmp_path, name):
 @pytest.mark.parametrize(
     ("kind", "values"), [(type(None), [1, 2, 4]), (mr.Sum, [7]), (mr.Mean, [7 / 3]), (mr.Min, [1]), (mr.Max, [4])]
 )
-def test_each_can_be_skipped(tmp_path, tried_again_at_once, kind, values):
+def test_each_kind_of_bad_value_can_be_skipped(tmp_path, tried_again_at_once, kind, values):
     made = [made for made, aggregate in BAD.values() if type(aggregate) is kind]
     path = tmp_path / "in"
     path.write_text("\n".join(["1", "2", *("x" * (at + 1) for at in range(len(made))), "4"]))
@@ -76,7 +76,7 @@ def test_all_numbers_are_taken(value):
         assert data.reduce_by_key(aggregate).collect(mr.Inline()) == [("key", value)]
 
 
-def test_what_has_an_order_among_itself_is_taken_by_min_and_first_takes_all():
+def test_min_accepts_orderable_values_and_first_accepts_any():
     for value in ("a", b"a", (1, "a"), [1]):
         assert mr.from_items([(1, value)]).reduce_by_key(mr.Min()).collect(mr.Inline()) == [(1, value)]
     for value in (None, float("nan")):

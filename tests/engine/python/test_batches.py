@@ -39,7 +39,7 @@ def records(data, offsets):
 @pytest.mark.parametrize("limit", [1, 3, 1 << 16])
 @pytest.mark.parametrize("step", [None, 1, 7])
 @pytest.mark.parametrize("tokenizer", ["lines", "whitespace", "ascii"])
-def test_each_record_once(monkeypatch, tokenizer, step, limit):
+def test_batches_contain_each_record_once(monkeypatch, tokenizer, step, limit):
     monkeypatch.setattr(batches, "BATCH_RECORDS", limit)
     made, fed = feed(records, tokenizer, step=step)
     wanted = reference.tokenize(TEXT, tokenizer)
@@ -63,12 +63,12 @@ def test_arrays_are_taken_apart_into_pythons_own_numbers():
         ([(np.zeros((2, 2)), np.zeros((2, 2)))], "equally long"),
     ],
 )
-def test_what_is_no_pairs_is_refused(made, said):
+def test_a_batch_result_that_is_not_pairs_is_refused(made, said):
     with pytest.raises(TypeError, match=said):
         feed(lambda data, offsets: made)
 
 
-def test_a_key_that_is_none_is_blamed_on_the_users_line():
+def test_an_invalid_key_is_blamed_on_the_users_line():
     def lines(data, offsets):
         yield np.arange(3), np.arange(3)
         yield 5
@@ -81,7 +81,7 @@ def test_a_key_that_is_none_is_blamed_on_the_users_line():
     assert caught.value.place is None
 
 
-def test_no_text_no_call():
+def test_empty_input_does_not_call_the_batch_function():
     assert feed(lambda data, offsets: 1 / 0, text=b"")[0] == []
 
 

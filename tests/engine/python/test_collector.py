@@ -69,21 +69,21 @@ def sums(pairs):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("count", "keys"), [(0, 1), (1, 1), (1000, 10), (300_000, 100), (400_000, 200_000)])
-def test_sums_through_the_table(path, count, keys):
+def test_sums_in_the_table_are_correct_with_and_without_spills(path, count, keys):
     pairs = numbers(count, keys)
     taken = Taken(path, Shuffle(aggregate=Sum()), pairs)
     assert {key: sum(values) for key, values in taken.groups().items()} == sums(pairs)
     assert (taken.collector.spills > 0) == (keys == 200_000)
 
 
-def test_what_one_walk_over_the_table_wrote_has_each_key_once(path):
+def test_one_flush_of_the_table_writes_each_key_once(path):
     pairs = numbers(100_000, 5000)
     taken = Taken(path, Shuffle(aggregate=Sum()), pairs)
     assert taken.collector.writer.added == 0
     assert {key: len(values) for key, values in taken.groups().items()} == dict.fromkeys(sums(pairs), 1)
 
 
-def test_values_past_the_table_are_folded_with_those_of_the_table(path):
+def test_values_that_bypass_the_table_are_folded_with_those_in_it(path):
     """Of each key there is one state, though its values came in two ways."""
     large = 1 << 70
     pairs = [(key, value) for key in "abc" for value in (1, large, 2, large)]
@@ -152,7 +152,7 @@ def test_each_run_has_one_state_of_a_key_or_its_values(path, aggregate):
         assert len(values) == (counted[key] if isinstance(aggregate, Collect) else 1)
 
 
-def test_without_an_aggregate_values_stand_in_their_order_through_spills(path):
+def test_without_an_aggregate_values_keep_their_order_through_spills(path):
     pairs = [(f"key {i % 700}", (i, "x" * (i % 50))) for i in range(120_000)]
     taken = Taken(path, Shuffle(), pairs)
     assert taken.collector.spills > 0
@@ -190,7 +190,7 @@ def test_a_partition_that_is_no_int_is_refused(path):
 
 
 @pytest.mark.parametrize("place", [True, np.int64(-1), np.uint8(3), 2**200 + 1])
-def test_whatever_counts_as_an_int_is_a_partition(path, place):
+def test_any_int_like_value_is_accepted_as_a_partition(path, place):
     taken = Taken(path, Shuffle(place=lambda key, parts: place), [("a", 1)], partitions=2)
     assert [list(part) for part in taken.parts] == [[], [b"\0\1a"]]
 
@@ -204,7 +204,7 @@ def test_verify_looks_at_groups_on_their_way(path):
 
 
 @each("pair", [None, ("a",), ("a", 1, 2), ["a", 1]])
-def test_what_a_combiner_yields_is_a_pair(pair):
+def test_a_combiner_must_yield_pairs(pair):
     with pytest.raises(TypeError, match="yield \\(key, value\\) pairs"):
         value_of(pair, "a")
 

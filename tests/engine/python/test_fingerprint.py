@@ -195,7 +195,7 @@ def known(tmp_path_factory):
 
 
 @pytest.mark.slow
-def test_it_is_the_same_under_every_hash_seed_and_with_or_without_a_cache(tmp_path):
+def test_a_fingerprint_does_not_depend_on_the_hash_seed_or_a_cache(tmp_path):
     folder = write(tmp_path / "job")
     found = {tuple(in_another_process(folder, seed)) for seed in ("0", "1", "12345", "random", "random")}
     assert len(found) == 1
@@ -203,7 +203,7 @@ def test_it_is_the_same_under_every_hash_seed_and_with_or_without_a_cache(tmp_pa
     assert all(len(digits) == 32 and int(digits, 16) for digits in found.pop())
 
 
-def test_it_is_the_same_in_another_folder_and_on_other_lines(tmp_path):
+def test_a_fingerprint_does_not_depend_on_the_folder_or_line_numbers(tmp_path):
     first = in_another_process(write(tmp_path / "job"))
     moved = re.sub("^( *)(def|class) ", r"\1# a comment\n\n\1\2 ", JOB, flags=re.MULTILINE)
     assert in_another_process(write(tmp_path / "far" / "away", "\n" * 300 + moved, "# one\n" * 5 + HELPERS)) == first
@@ -219,7 +219,7 @@ class Mine:
         return self.held
 
 
-def test_it_is_the_same_when_asked_again_and_when_objects_were_pickled_before(known, tmp_path):
+def test_a_fingerprint_is_stable_across_calls_and_earlier_pickling(known, tmp_path):
     assert loaded(tmp_path) == known
     job = Mine(1)
     first = fingerprint_of(job.method)
@@ -229,7 +229,7 @@ def test_it_is_the_same_when_asked_again_and_when_objects_were_pickled_before(kn
     assert fingerprint_of(job.method) == first
 
 
-def test_looking_for_what_breaks_promises_does_not_count():
+def test_the_verify_flag_does_not_affect_the_fingerprint():
     program = Program((("map", len),))
     assert fingerprint(program._replace(verify=True)) == fingerprint(program)
     assert fingerprint(program._replace(encoding="utf-8")) != fingerprint(program)
@@ -290,7 +290,7 @@ CHANGES_OF_HELPERS = {
 
 
 @pytest.mark.parametrize("change", CHANGES | CHANGES_OF_PROGRAM)
-def test_it_is_another_after_a_change_of(change, known, tmp_path):
+def test_each_edit_of_the_job_changes_the_fingerprint(change, known, tmp_path):
     old, new = (CHANGES | CHANGES_OF_PROGRAM)[change]
     assert JOB.count(old) == 1
     differs = [one != other for one, other in zip(loaded(tmp_path, JOB.replace(old, new)), known, strict=True)]
@@ -298,7 +298,7 @@ def test_it_is_another_after_a_change_of(change, known, tmp_path):
 
 
 @pytest.mark.parametrize("change", CHANGES_OF_HELPERS)
-def test_it_is_another_after_a_change_beside_the_file_of(change, known, tmp_path):
+def test_each_edit_of_a_helper_module_changes_the_fingerprint(change, known, tmp_path):
     old, new = CHANGES_OF_HELPERS[change]
     assert HELPERS.count(old) == 1
     assert loaded(tmp_path, helpers=HELPERS.replace(old, new))[0] != known[0]
@@ -313,7 +313,7 @@ def test_it_is_another_after_a_change_beside_the_file_of(change, known, tmp_path
         ("class Base(", "class Unused: pass\nclass Base("),
     ],
 )
-def test_what_no_function_reaches_does_not_count(old, new, known, tmp_path):
+def test_unreachable_code_does_not_affect_the_fingerprint(old, new, known, tmp_path):
     assert loaded(tmp_path, JOB.replace(old, new)) == known
 
 

@@ -140,13 +140,13 @@ PAIRS = {
 
 
 @each("pair", PAIRS)
-def test_two_that_differ_in(pair):
+def test_different_objects_have_different_fingerprints(pair):
     one, other = (fingerprint_of(value) for value in PAIRS[pair])
     assert one != other
     assert one == fingerprint_of(PAIRS[pair][0])
 
 
-def test_the_order_in_which_attributes_were_set_does_not_show():
+def test_attribute_order_does_not_affect_the_fingerprint():
     one = Mine(1)
     other = Mine.__new__(Mine)
     one.later = 2
@@ -156,11 +156,11 @@ def test_the_order_in_which_attributes_were_set_does_not_show():
     assert fingerprint_of(one) == fingerprint_of(other)
 
 
-def test_what_an_object_leaves_behind_when_it_is_pickled_does_not_count():
+def test_state_omitted_from_a_pickle_does_not_affect_the_fingerprint():
     assert fingerprint_of(Travels(1, 2)) == fingerprint_of(Travels(1, 3)) != fingerprint_of(Travels(2, 2))
 
 
-def test_a_set_of_ones_own_has_no_order():
+def test_the_fingerprint_of_a_custom_set_ignores_order():
     members = [*map(str, range(50)), ("a", 1)]
     assert fingerprint_of(Words(members)) == fingerprint_of(Words(reversed(members)))
 
@@ -201,7 +201,7 @@ def without_a_pickle():
     }, thing
 
 
-def test_what_has_no_pickle_counts_by_its_type_and_never_by_its_address():
+def test_an_unpicklable_object_is_fingerprinted_by_type_and_not_by_address():
     first, one = without_a_pickle()
     del first["thread"]  # has a name with a number
     kept = [object() for _ in range(1000)]
@@ -223,7 +223,7 @@ def test_a_long_chain_of_objects_does_not_exhaust_the_stack():
     assert fingerprint_of(chain(1)) == fingerprint_of(chain(1)) != fingerprint_of(chain(2))
 
 
-def test_an_object_that_makes_ever_new_ones_has_an_end(monkeypatch):
+def test_fingerprinting_terminates_on_endlessly_generated_objects(monkeypatch):
     class Endless:
         def __init__(self, number):
             self.number = number
@@ -235,7 +235,7 @@ def test_an_object_that_makes_ever_new_ones_has_an_end(monkeypatch):
     assert fingerprint_of(Endless(1)) == fingerprint_of(Endless(1))
 
 
-def test_an_error_of_the_users_while_a_value_is_taken_apart_is_no_error_here():
+def test_a_user_exception_during_inspection_does_not_fail_the_fingerprint():
     class Meta(type):
         pass
 
@@ -266,7 +266,7 @@ def test_an_error_of_the_users_while_a_value_is_taken_apart_is_no_error_here():
 # ---- functions ------------------------------------------------------------------------------
 
 
-def test_functions_that_name_themselves_and_each_other():
+def test_mutually_recursive_functions_can_be_fingerprinted():
     def pair(step):
         def one(n):
             return n and other(n - step)
@@ -298,7 +298,7 @@ def test_attributes_of_functions_count():
     assert len(set(found)) == 3
 
 
-def test_where_an_exception_is_caught_counts():
+def test_exception_handler_ranges_affect_the_fingerprint():
     def function():
         try:
             return 1 / 0
@@ -310,7 +310,7 @@ def test_where_an_exception_is_caught_counts():
     assert fingerprint_of(without) != fingerprint_of(function)
 
 
-def test_the_class_of_a_class_counts():
+def test_the_metaclass_affects_the_fingerprint():
     class Meta(type):
         pass
 
@@ -320,7 +320,7 @@ def test_the_class_of_a_class_counts():
     assert fingerprint_of(made(Meta)) == fingerprint_of(made(Meta)) != fingerprint_of(made(type))
 
 
-def test_what_a_function_defined_in_a_library_wraps_counts():
+def test_a_function_inside_a_library_wrapper_affects_the_fingerprint():
     from contextlib import contextmanager
 
     def made(text):
@@ -398,7 +398,7 @@ def test_a_module_of_the_users_counts_by_what_the_code_may_take_from_it(monkeypa
         assert fingerprint_of(function) == before
 
 
-def test_what_cannot_be_compared_counts_by_the_files_of_users_modules(tmp_path, monkeypatch):
+def test_opaque_objects_are_fingerprinted_by_the_files_of_user_modules(tmp_path, monkeypatch):
     """A struct.Struct, a generator, an open file: nothing tells one from another, so an edit of any file counts."""
     import importlib
     import struct

@@ -47,7 +47,7 @@ def test_a_literal_is_the_value_as_python_writes_it(value, marked):
 
 
 @each("value", PICKLED)
-def test_what_has_no_literal_is_a_pickle(value):
+def test_a_value_without_a_literal_is_pickled(value):
     text = literal(value, marked=False)
     assert text.startswith(b"\\!")
     assert pickle.dumps(parse_line(text, ("int",))) == pickle.dumps(value)
@@ -62,7 +62,7 @@ def test_nesting_that_literal_eval_would_not_survive_is_a_pickle():
         ast.literal_eval(repr(float("inf")))  # the reason why floats are looked at
 
 
-def test_an_object_stands_by_the_name_of_its_class():
+def test_an_object_refers_to_its_class_by_name():
     text = literal(Point(3), marked=False)
     assert Point.__module__.encode() in base64.b64decode(text[2:])
     assert text == literal(Point(3), marked=True)
@@ -91,7 +91,7 @@ def test_bytes_of_a_class_are_the_same_in_another_process(tmp_path):
 
 
 @each(("module", "name"), [("nowhere_at_all", "X"), ("os", "nothing"), ("os", "path.nothing")])
-def test_a_name_that_is_not_here_is_said(module, name):
+def test_a_missing_name_is_reported_with_its_module(module, name):
     with pytest.raises(SerializationError, match=f"there is no {name} in module {module}"):
         find_named(module, name)
 
@@ -113,7 +113,7 @@ def take(written, elements):
     Chain([], written.sink).push_all(elements, "test")
 
 
-def test_lines_of_pairs_and_their_types(tmp_path):
+def test_written_pairs_round_trip_with_their_types(tmp_path):
     pairs = [("a\t", 1), ("b", "x"), (3, 2), ("c", None)]
     with output(tmp_path / "part") as written:
         take(written, pairs)
@@ -124,7 +124,7 @@ def test_lines_of_pairs_and_their_types(tmp_path):
 
 
 @pytest.mark.parametrize("how", [{}, {"form": "elements"}, {"form": "keyed lines"}], ids=str)
-def test_its_check_is_that_of_the_file_of_whatever_kind(tmp_path, how):
+def test_the_checksum_of_a_part_matches_its_file_for_each_kind_of_output(tmp_path, how):
     with output(tmp_path / "part", **how) as written:
         take(written, [(1, 2), ("x" * 100_000, None)])
         written.finish()

@@ -69,7 +69,7 @@ JOBS = {
 
 
 @pytest.mark.parametrize("job", JOBS)
-def test_the_share_is_that_of_the_records_before(job):
+def test_progress_is_the_fraction_of_records_already_processed(job):
     seen = JOBS[job]().collect(mr.Inline())
     assert len(seen) == COUNT
     assert max(abs(share - index / COUNT) for index, share in enumerate(seen)) < 0.03

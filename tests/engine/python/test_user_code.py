@@ -63,7 +63,7 @@ def test_causes_are_shown_too():
     assert error.user_traceback.count("Traceback") == 2 and "direct cause" in error.user_traceback
 
 
-def test_an_exception_without_any_frame_of_the_users():
+def test_an_exception_without_user_frames_shows_only_its_message():
     error = failed(int, "x")
     assert str(error).startswith("ValueError: invalid literal for int() with base 10: 'x': in, byte 5")
     assert user_traceback(below_ours(int, "x")) == "ValueError: invalid literal for int() with base 10: 'x'"
@@ -82,7 +82,7 @@ def test_an_exception_without_any_frame_of_the_users():
         (ValueError("a\nb\0\udc80"), r"ValueError: a\nb\x00\udc80: in"),
     ],
 )
-def test_whatever_is_raised_is_one_line(raised, said):
+def test_any_exception_gives_a_one_line_message(raised, said):
     with pytest.raises(UserCodeError) as caught, UserCode(place):
         raise raised
     assert said.replace("'text'", "text") in str(caught.value).replace("'text'", "text")
@@ -90,13 +90,13 @@ def test_whatever_is_raised_is_one_line(raised, said):
 
 
 @each("raised", [KeyboardInterrupt(), Enough(), BudgetError("ours"), UserCodeError("u")])
-def test_what_is_not_the_users_passes_as_it_is(raised):
+def test_exceptions_that_are_not_user_errors_propagate_unchanged(raised):
     with pytest.raises(type(raised)) as caught, UserCode(place):
         raise raised
     assert caught.value is raised
 
 
-def test_a_record_that_is_too_large_and_a_pair_that_is_none():
+def test_an_oversized_record_and_an_invalid_pair_are_reported_with_their_place():
     said = "a record of 5,000 bytes is too large: in, byte 5, map task 0: a task has 4,000 bytes"
     with pytest.raises(BudgetError, match=said), UserCode(place, 4000):
         raise RecordTooLarge(5000)

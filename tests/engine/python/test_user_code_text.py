@@ -41,7 +41,7 @@ def raising(error):
 @pytest.mark.parametrize(
     "error", [AssertionError(), StopIteration(), ValueError(""), ValueError(" "), KeyError()], ids=repr
 )
-def test_one_without_a_text_says_where_it_was_raised(error):
+def test_an_exception_without_a_message_names_where_it_was_raised(error):
     line = raising.__code__.co_firstlineno + 2
     said, _ = line_of(raising(error))
     assert said == f"{type(error).__name__} at FILE line {line}, in function: here: see its traceback"
@@ -57,13 +57,13 @@ def test_one_without_a_text_says_where_it_was_raised(error):
     ],
     ids=lambda value: type(value).__name__,
 )
-def test_one_that_misbehaves_is_the_users_still(error, text):
+def test_a_misbehaving_exception_is_still_a_user_code_error(error, text):
     said, caught = line_of(raising(error))
     assert said == text
     assert "in function" in caught.user_traceback and "raise error" in caught.user_traceback
 
 
-def test_ours_pass_as_they_are():
+def test_mrcore_errors_propagate_unchanged():
     with pytest.raises(mr.UsageError, match=r"^ours$"), UserErrors(lambda: "here"):
         raise mr.UsageError("ours")
     assert issubclass(OfOurs, MrcoreError)
@@ -92,17 +92,17 @@ def test_a_traceback_of_what_fails_to_be_printed_has_its_frames():
         lambda: b"a".strip("a"),
     ],
 )
-def test_bytes_taken_for_str_say_encoding(function):
+def test_using_bytes_as_str_suggests_an_encoding(function):
     said, _ = line_of(function)
     assert "records are bytes without encoding='utf-8', in read_text() or in the job's class: see its traceback" in said
 
 
 @pytest.mark.parametrize("function", [lambda: 1 + "a", lambda: len(3), lambda: b"a".nothing])
-def test_other_mistakes_do_not(function):
+def test_other_mistakes_do_not_suggest_an_encoding(function):
     assert "encoding" not in line_of(function)[0]
 
 
-def test_the_advice_works(tmp_path):
+def test_the_encoding_advice_works(tmp_path):
     (tmp_path / "in").write_text("a b\n")
     assert mr.read_text(tmp_path / "in", encoding="utf-8").map(lambda line: line.split(" ")).take(1) == [["a", "b"]]
 

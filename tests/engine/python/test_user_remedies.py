@@ -73,20 +73,20 @@ def path(tmp_path):
 
 @pytest.mark.parametrize("workers", [0, pytest.param(2, marks=pytest.mark.soak)])
 @pytest.mark.parametrize("function", NEED_STR)
-def test_bytes_for_str(path, function, workers):
+def test_using_bytes_records_as_str_gets_encoding_advice(path, function, workers):
     function(LINE)
     with pytest.raises(mr.UserCodeError, match="records are bytes without encoding='utf-8'"):
         mr.read_text(path).map(function).collect(workers=workers)
 
 
 @pytest.mark.parametrize("function", NEED_BYTES)
-def test_str_for_bytes(path, function):
+def test_using_str_records_as_bytes_gets_encoding_advice(path, function):
     function(LINE.encode())
     with pytest.raises(mr.UserCodeError, match="read with encoding= is str"):
         mr.read_text(path, encoding="utf-8").map(function).collect(workers=0)
 
 
-def test_keys_after_a_shuffle(path):
+def test_using_shuffled_bytes_keys_as_str_gets_encoding_advice(path):
     with pytest.raises(mr.UserCodeError, match="without encoding="):
         mr.read_text(path).count().map(lambda pair: {LINE: 1}[pair[0]]).collect(workers=0)
 

@@ -65,7 +65,7 @@ VALUES = [3, 1, 4, 1, 5, 9, 2, 6]
 
 @each("many", [1, 2, VALUES_MAX - 1, VALUES_MAX, VALUES_MAX + 1, len(VALUES)])
 @each("name", SOUND)
-def test_what_keeps_its_promise_gets_all_values_in_their_order(ctx, name, many):
+def test_verifying_a_correct_aggregate_passes_all_values_in_order(ctx, name, many):
     assert list(verified(SOUND[name], "k", iter(VALUES[:many]), ctx)) == VALUES[:many]
 
 
@@ -79,14 +79,14 @@ def test_a_counterexample_is_shown(ctx, name):
     assert "3" in text and "\n" not in text
 
 
-def test_one_value_can_show_little(ctx):
+def test_a_single_value_passes_most_verification_checks(ctx):
     """That a state may be merged with itself, and that a combiner may be called on what it made."""
     for name, (shuffle, _) in BROKEN.items():
         if name not in ("again", "twice"):
             assert list(verified(shuffle, 1, iter([7]), ctx)) == [7]
 
 
-def test_values_are_not_changed_by_the_look(ctx):
+def test_verification_does_not_mutate_values(ctx):
     def merge(a, b):
         a.extend(b)
         return a
@@ -117,7 +117,7 @@ class Counted(mr.MapReduce):
         yield key, sum(values)
 
 
-def test_the_jobs_counters_are_the_same_with_and_without(tmp_path):
+def test_verification_does_not_change_job_counters(tmp_path):
     (tmp_path / "in").write_text("1\n2\n3\n4\n")
     run = functools.partial(mr.run, Counted, str(tmp_path / "in"), executor=mr.Inline())
     plain = run()
@@ -140,7 +140,7 @@ def in_parts(shuffle, parts, ctx):
 
 
 @each("name", [name for name in BROKEN if name != "twice"])
-def test_values_that_came_one_a_task_are_tried_together(ctx, name):
+def test_single_values_from_separate_tasks_are_verified_together(ctx, name):
     shuffle, said = BROKEN[name]
     states = [State([1]), 1, State([2]), 2]
     if name != "again":  # which its first value shows
@@ -194,7 +194,7 @@ def test_a_wrong_combiner_is_found_among_files_of_one_line(tmp_path):
         mr.run(Means, tmp_path, split="file", executor=mr.Inline(), verify=True)
 
 
-def test_with_a_look_the_answer_is_the_same():
+def test_verification_does_not_change_the_result():
     longest = mr.Aggregate("", lambda s, v: max(s, v, key=len), lambda a, b: max(a, b, key=len))
     pairs = [(n % 7, "x" * (n * 31 % 50)) for n in range(500)]
     data = mr.from_items(pairs).reduce_by_key(longest)

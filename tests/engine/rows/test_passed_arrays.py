@@ -27,12 +27,12 @@ def test_no_cells_are_made(query, monkeypatch):
     assert query.to_arrow(mr.Inline()).to_pylist() == EXPECTED
 
 
-def test_workers_and_limits(query):
+def test_arrays_pass_through_with_workers_and_limits(query):
     assert query.to_arrow(mr.Local(2)).to_pylist() == EXPECTED
     assert query.head(1500).to_arrow().to_pylist() == EXPECTED[:1500]
 
 
-def test_batches_that_fall_back_to_python(query, monkeypatch):
+def test_arrays_pass_through_when_batches_fall_back_to_python(query, monkeypatch):
     take = RowTaker.take
     is_native = itertools.cycle([True, False, False])
     monkeypatch.setattr(RowTaker, "take", lambda self, columns: next(is_native) and take(self, columns))

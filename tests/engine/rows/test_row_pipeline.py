@@ -58,7 +58,7 @@ def test_a_batch_goes_through_all_steps(source, tmp_path):
     assert tables_of(source.steps, source.sides, 1 << 24, env) is not tables
 
 
-def test_only_what_is_read_is_looked_up(source):
+def test_a_lookup_fetches_only_the_columns_that_are_read(source):
     steps, needed = prune(STEPS[:2], ["tax"])
     assert (steps[1].taken, list(needed)) == ((("tax", "tax"),), ["country", "n"])
 

@@ -85,7 +85,7 @@ def test_a_record_may_be_longer_than_what_is_read_at_a_time():
 
 
 @pytest.mark.parametrize("source", [CSV, TextSource(())])
-def test_a_task_makes_a_piece_again_if_nobody_else_does(tmp_path, source):
+def test_a_task_recreates_a_missing_piece_itself(tmp_path, source):
     text = b"a,b\n" + b"".join(b"%d,%d\n" % (i, i * i) for i in range(5000))
     packed = tmp_path / "f.gz"
     packed.write_bytes(gzip.compress(text))
@@ -103,6 +103,6 @@ def test_a_task_makes_a_piece_again_if_nobody_else_does(tmp_path, source):
 
 
 @pytest.mark.parametrize("content", [b"short", bytes(32), b"\xff" * 8 + bytes(16) + b"mrpiece1"])
-def test_what_is_no_piece_is_refused(content):
+def test_a_malformed_piece_is_refused(content):
     with pytest.raises(CorruptionError, match="corrupt temporary file of a decompressed input: f"):
         Piece.decode(content, b"f")

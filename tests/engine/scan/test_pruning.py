@@ -129,7 +129,7 @@ def test_no_row_is_lost(condition: Expression, rows: list[dict[str, Any]]) -> No
         (mr.col("m") > 2, True),
     ],
 )
-def test_what_is_known(condition, is_wanted):
+def test_column_ranges_decide_whether_a_condition_may_be_true(condition, is_wanted):
     known = {
         "i": Range(1, 5, has_nulls=False),
         "n": Range(has_values=False),
@@ -143,7 +143,7 @@ def test_what_is_known(condition, is_wanted):
     assert may_be_true(made, known) is is_wanted
 
 
-def test_a_string_that_may_be_cut():
+def test_pruning_allows_for_a_truncated_string_bound():
     known = {"s": Range(b"a", b"bcd", is_cut=True)}
     for text, is_wanted in (("bcd", True), ("bcdz", True), ("bce", False), ("bc", True)):
         assert may_be_true((mr.col("s") >= text).made, known) is is_wanted

@@ -69,7 +69,7 @@ def test_a_faulty_last_row_without_a_line_end_may_fill_the_window(tmp_path, monk
     assert (found, reader.skipped) == ([(1, "a")], 1)
 
 
-def test_long_rows_and_small_windows(tmp_path, monkeypatch):
+def test_rows_longer_than_the_read_window_are_read_whole(tmp_path, monkeypatch):
     monkeypatch.setattr(text_rows, "WINDOW", 64)
     path = os.fsencode(tmp_path / "long.csv")
     texts = ["x" * size for size in (1, 63, 64, 65, 5000, 2)]
@@ -150,7 +150,7 @@ def test_a_file_that_changes_is_noticed(tmp_path):
         rows_of(RowSource((), Csv(), COLUMNS), path, 0, 11, state=state)
 
 
-def test_other_forms(tmp_path):
+def test_the_reader_honours_custom_delimiters_quotes_and_nulls(tmp_path):
     path = os.fsencode(tmp_path / "x.csv")
     with open(path, "wb") as file:
         file.write(b"1;'a;b'\n2;NA\n")

@@ -56,7 +56,7 @@ def test_tapered_splits_are_halved_from_three_quarters_of_the_bytes_on():
     ]
 
 
-def test_one_task_a_file_even_for_eight_small_ones():
+def test_splitting_by_file_gives_each_small_file_its_own_task():
     tasks = plan_splits(inputs_of([5, 0, 7, 1, 2, 3, 4, 900]), 1, per_file=True)
     assert [(len(task), task[0].stop) for task in tasks] == [(1, n) for n in (5, 0, 7, 1, 2, 3, 4, 900)]
 
@@ -73,7 +73,7 @@ def test_names_in_one_task_are_limited(monkeypatch):
 
 
 @each("inputs", [[], inputs_of([0, 0])])
-def test_no_bytes_no_tasks(inputs):
+def test_empty_input_gives_no_tasks(inputs):
     assert plan_splits(inputs, 10) == []
 
 

@@ -56,7 +56,7 @@ def test_results_that_wait_stay_within_the_limit(threads):
     assert taken == list(itertools.product(range(40), range(30)))
 
 
-def test_a_task_that_waits_for_its_turn_goes_on_after_all_earlier_output():
+def test_a_task_that_waits_for_its_turn_continues_after_all_earlier_output():
     taken = []
 
     def run(turn):

@@ -43,7 +43,7 @@ def test_blocks_are_read_into_a_buffer_unless_they_are_compressed(tmp_path, is_c
     assert buffer[:9000] == (b"" if is_compressible else blocks[-1])
 
 
-def test_what_a_buffer_held_before_does_not_hide_a_truncated_file(tmp_path):
+def test_stale_buffer_contents_do_not_hide_a_truncated_file(tmp_path):
     with write_run(tmp_path / "run", [random.Random(1).randbytes(3000)] * 2) as reader:
         (segment,) = reader.segments(0)
         os.truncate(tmp_path / "run", 5000)

@@ -68,14 +68,14 @@ def keys():
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_counts(tmp_path, keys, case):
+def test_a_bucket_shuffle_gives_sorted_counts(tmp_path, keys, case):
     splitters, maps, is_merged = CASES[case]
     text, result = shuffled(tmp_path, b" ".join(keys), CountKeys(2), splitters, maps)
     expected = [b"%s\t%d\n" % pair for pair in sorted(Counter(keys).items()) if pair[1] >= 2]
     assert (text, result.records_out, result.passes > 1) == (b"".join(expected), len(expected), is_merged)
 
 
-def test_the_largest_counts_of_a_bucket_that_is_merged(tmp_path, keys):
+def test_a_merged_bucket_gives_the_correct_top_counts(tmp_path, keys):
     text, _ = shuffled(tmp_path, b" ".join(keys), CountKeys(), LATE, 3, top=50)
     best = sorted(Counter(keys).items(), key=lambda pair: (-pair[1], pair[0]))[:50]
     assert text == b"".join(b"%s\t%d\n" % pair for pair in best)
@@ -95,7 +95,7 @@ def test_lines_with_equal_keys_keep_their_order(tmp_path, keys, case, unique):
 
 
 @pytest.mark.parametrize("operator", [CountKeys(), SortLines(line_order())], ids=["counts", "lines"])
-def test_keys_as_long_as_the_budget_allows(tmp_path, operator):
+def test_keys_as_long_as_the_budget_allows_are_sorted(tmp_path, operator):
     lines = [letter * size for letter in (b"c", b"a", b"b") for size in (1_500_000, 3, 5000, 1_400_000)]
     text, _ = shuffled(tmp_path, b"\n".join(lines), operator, (b"b",), 4, 8 * MIB)
     assert text == b"".join(line + (b"\t1\n" if operator == CountKeys() else b"\n") for line in sorted(lines))

@@ -100,7 +100,7 @@ PLANS = [
 
 
 @pytest.mark.parametrize(("count", "k", "passes", "merges"), PLANS)
-def test_passes_and_what_they_write(tmp_path, name, count, k, passes, merges):
+def test_a_merge_reports_its_passes_and_bytes_written(tmp_path, name, count, k, passes, merges):
     runs = single_records(tmp_path, count)
     merging, lines = merge(runs, Limits(MERGE_LEAST, runs=k), name)
     assert lines == b"".join(key + b"\t7\n" for key in KEYS[:count])
@@ -137,7 +137,7 @@ def expected(runs):
     ids=str,
 )
 @pytest.mark.parametrize("files", [[50], [1] * 50, [7, 1, 13, 1, 28]], ids=str)
-def test_the_same_lines_whatever_the_limits_and_wherever_the_runs_stand(tmp_path, name, files, limits):
+def test_merged_lines_do_not_depend_on_limits_or_run_locations(tmp_path, name, files, limits):
     runs = random_runs(sum(files))
     rest = iter(runs)
     paths = write(tmp_path, [[next(rest) for _ in range(count)] for count in files])
@@ -157,7 +157,7 @@ def test_find_runs_finds_nothing_in_other_partitions_and_files_without_runs(tmp_
 
 
 @pytest.mark.parametrize("emit", ["lines", "records", "nothing"])
-def test_what_is_emitted(tmp_path, name, emit):
+def test_the_final_merge_emits_lines_records_or_nothing(tmp_path, name, emit):
     runs = random_runs(9)
     with Merging(find_runs(write(tmp_path, [runs]), 1), Limits(MERGE_LEAST, runs=3), name) as merging:
         final = merging.final(emit, 20)
@@ -290,7 +290,7 @@ def test_intermediate_runs_have_blocks_of_the_usual_size(tmp_path, name, monkeyp
     [([900_000], 0), ([5, 700_000], 1), ([700_000, 5], 0), ([400_000, 600_000], 1), ([5, 5, 5, 600_000, 600_001], 4)],
     ids=str,
 )
-def test_records_too_large_for_the_memory_are_said(tmp_path, name, sizes, named):
+def test_records_too_large_for_memory_are_reported(tmp_path, name, sizes, named):
     _, found = big_runs(tmp_path, sizes)
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
     size = found[named].segment.block_max
@@ -362,7 +362,7 @@ def test_a_run_that_vanishes_between_the_passes_is_named_and_nothing_is_left(tmp
     assert (left(tmp_path), counter.held) == ([], 0)
 
 
-def test_a_pass_that_the_disk_budget_refuses(tmp_path, name):
+def test_a_merge_pass_beyond_the_disk_budget_is_an_error(tmp_path, name):
     """Of three intermediate files the third does not fit."""
     runs = [[reference.encode_record(b"%d" % i + os.urandom(300_000), 1)] for i in range(9)]
     found = find_runs(write(tmp_path, [[run] for run in runs]), 1)
@@ -373,7 +373,7 @@ def test_a_pass_that_the_disk_budget_refuses(tmp_path, name):
     assert 900_000 < counter.peak <= 2_000_000
 
 
-def test_an_error_of_whoever_takes_the_output_leaves_nothing(tmp_path, name):
+def test_a_consumer_error_leaves_no_intermediate_files(tmp_path, name):
     counter = DiskBudget.create(os.fsencode(tmp_path / "counter"), None)
     with (
         pytest.raises(ZeroDivisionError),
@@ -385,7 +385,7 @@ def test_an_error_of_whoever_takes_the_output_leaves_nothing(tmp_path, name):
     assert (left(tmp_path), counter.held) == ([], 0)
 
 
-def test_no_more_files_are_open_than_may_be(tmp_path, name):
+def test_a_merge_respects_the_limit_on_open_files(tmp_path, name):
     found = single_records(tmp_path, 30)
     before = len(os.listdir("/proc/self/fd"))
     with Merging(found, Limits(MERGE_LEAST, files=4), name) as merging:

@@ -21,14 +21,14 @@ def inputs(tmp_path, text):
 
 
 @pytest.mark.parametrize("partitions", [2, 3, 16, 64, 10_000])
-def test_they_ascend_and_are_fewer_than_the_partitions(inputs, text, partitions):
+def test_splitters_ascend_and_are_fewer_than_the_partitions(inputs, text, partitions):
     splitters = plan_splitters(inputs, partitions, KeyExtraction())
     assert 0 < len(splitters) < partitions
     assert list(splitters) == sorted(set(splitters))
     assert all(splitter in text and not splitter.split()[1:] for splitter in splitters), "words, or pieces of words"
 
 
-def test_they_part_distinct_words_about_evenly(inputs, text):
+def test_splitters_divide_distinct_words_about_evenly(inputs, text):
     cuts = plan_splitters(inputs, 4, KeyExtraction())
     words = set(text.split())
     borders = zip((b"", *cuts), (*cuts, b"\xff" * 99), strict=True)
@@ -36,11 +36,11 @@ def test_they_part_distinct_words_about_evenly(inputs, text):
     assert max(shares) < 3 * len(words) / 4
 
 
-def test_they_are_the_same_every_time(inputs):
+def test_splitters_are_deterministic(inputs):
     assert len({plan_splitters(inputs, 8, KeyExtraction("ascii", True)) for _ in range(3)}) == 1
 
 
-def test_they_are_folded_as_the_keys_are(tmp_path):
+def test_splitters_are_case_folded_like_the_keys(tmp_path):
     (tmp_path / "in").write_bytes(b"ALPHA Beta gamma DELTA " * 1000)
     splitters = plan_splitters(find_inputs([os.fsencode(tmp_path)]), 4, KeyExtraction(lower=True))
     assert splitters

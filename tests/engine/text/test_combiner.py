@@ -129,13 +129,13 @@ def test_the_counts_are_the_same_whatever_the_memory(path, text, memory):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "partitions"), thinned(TEXTS, [2, 7, 256]))
-def test_partitions_by_hash_with_the_least_memory(path, text, partitions):
+def test_hash_partitioning_works_with_minimum_memory(path, text, partitions):
     check(*count(path, TEXTS[text], scheme(combiner_least(partitions), partitions)), TEXTS[text])
 
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("text", "splitters"), thinned(TEXTS, [(), SPLITTERS]))
-def test_partitions_by_splitters_with_the_least_memory(path, text, splitters):
+def test_range_partitioning_works_with_minimum_memory(path, text, splitters):
     check(*count(path, TEXTS[text], scheme(combiner_least(1), splitters=splitters)), TEXTS[text])
 
 
@@ -167,7 +167,7 @@ def test_the_counts_are_the_same_whichever_way_the_tokens_go(path, text, monkeyp
 
 
 @pytest.mark.parametrize("window", [1, 7, 4096])
-def test_windows_shorter_than_a_token(path, text, window):
+def test_tokens_longer_than_the_window_are_counted(path, text, window):
     some = text[:5000] + b" " + b"q" * 3000 + b" end" if window < 100 else text
     check(*count(path, some, scheme(4 * MIB), window=window), some)
 
@@ -177,7 +177,7 @@ def test_windows_shorter_than_a_token(path, text, window):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("memory", "spills"), some([(4, 3), (8, 1), (16, 0)], 0))
-def test_so_many_spills_has_this_text_in_this_memory(path, memory, spills):
+def test_the_number_of_spills_follows_the_memory_limit(path, memory, spills):
     text = distinct(300_000)
     combiner, parts = count(path, text, scheme(memory * MIB))
     check(combiner, parts, text)
@@ -214,7 +214,7 @@ def test_a_combiner_is_used_again_and_is_clean(path, first):
         check(*count(path, text, combiner.scheme, combiner), text)
 
 
-def test_a_spill_that_the_disk_budget_refuses(path):
+def test_a_spill_beyond_the_disk_budget_fails_and_leaves_no_file(path):
     budget = DiskBudget.create(path + b"-counter", MIB)
     combiner = Combiner(scheme(4 * MIB))
     with pytest.raises(BudgetError, match="--tmp-limit"), RunWriter(path, 1, disk=budget, sync=False) as run:
@@ -252,7 +252,7 @@ def way(monkeypatch):
     return Way(monkeypatch)
 
 
-def test_distinct_text_soon_goes_past_the_table(path, way):
+def test_distinct_text_soon_bypasses_the_table(path, way):
     text = distinct(300_000)
     check(*count(path, text, scheme(64 * MIB)), text)
     first = way.fed[0][1]
@@ -280,13 +280,13 @@ def test_distinct_long_tokens_leave_the_table_without_the_frequent_short_ones(pa
     assert sum(bytes(block).count(b"\x02b6") for blocks in runs for block in blocks) == 2  # once after the limit
 
 
-def test_frequent_text_never_goes_past_the_table(path, way):
+def test_frequent_text_never_bypasses_the_table(path, way):
     text = frequent(500_000)
     check(*count(path, text, scheme(4 * MIB)), text)
     assert way.fed == []
 
 
-def test_text_that_is_distinct_only_later_goes_past_the_table_when_the_table_is_full(path, way):
+def test_text_that_becomes_distinct_bypasses_the_table_once_it_is_full(path, way):
     first = frequent(300_000)
     then = distinct(300_000)
     text = first + b" " + then
@@ -306,7 +306,7 @@ def test_text_that_is_frequent_only_later_goes_through_the_table_again_after_a_s
     assert way.bytes(len(first) + 3 * MIB, len(text)) == 0
 
 
-def test_each_time_that_it_was_right_twice_as_much_goes_past_the_table(path, way, monkeypatch):
+def test_the_bypass_length_doubles_each_time_it_pays_off(path, way, monkeypatch):
     monkeypatch.setattr(module, "BYPASS_BYTES", 100_000)
     monkeypatch.setattr(module, "BYPASS_BYTES_MAX", 400_000)
     monkeypatch.setattr(module, "TABLE_BYTES", 2 * MIB)
@@ -368,7 +368,7 @@ def test_a_token_that_is_too_long_is_known_before_its_end_is(path):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize(("tokenizer", "size"), thinned(["whitespace", "lines"], [3000, 500_000]))
-def test_giant_tokens_past_the_table(path, size, tokenizer, monkeypatch):
+def test_giant_tokens_are_counted_while_the_table_is_bypassed(path, size, tokenizer, monkeypatch):
     """They are the table's to count, and those that fit in neither have a run of their own."""
     for name, value in WAYS["past the table at once"].items():
         monkeypatch.setattr(module, name, value)

@@ -81,7 +81,7 @@ def feed_all(feed, text, cuts=()):
 
 
 @each("keys", ALL)
-def test_they_are_the_keys(keys):
+def test_extracted_keys_match_the_reference(keys):
     sink = Collector(keys)
     feed_all(KeyFeed(keys, sink), TEXT)
     assert Counter(sink.keys) == Counter(keys_of(TEXT, keys))
@@ -112,7 +112,7 @@ pieces = st.lists(
 
 @given(text=pieces, keys=st.sampled_from(ALL), cuts=st.lists(st.integers(0, 40), max_size=3))
 @settings(max_examples=300)
-def test_any_text(text, keys, cuts):
+def test_keys_of_arbitrary_text_match_the_reference(text, keys, cuts):
     sink = Collector(keys)
     feed_all(KeyFeed(keys, sink), text, [cut for cut in cuts if cut < len(text) and not is_plain(keys)])
     assert Counter(sink.keys) == Counter(keys_of(text, keys))
@@ -120,7 +120,7 @@ def test_any_text(text, keys, cuts):
 
 @given(text=pieces, keys=st.sampled_from([keys for keys in ALL if not keys.cross_lines]), cut=st.integers(0, 40))
 @settings(max_examples=300)
-def test_text_that_is_cut_where_it_may_be_has_the_same_keys(text, keys, cut):
+def test_text_cut_at_allowed_boundaries_gives_the_same_keys(text, keys, cut):
     sink = Collector(keys)
     at = KeyFeed(keys, sink).align(text, min(cut, len(text)))
     assert min(cut, len(text)) <= at <= len(text)
@@ -157,7 +157,7 @@ def test_a_key_that_needs_more_than_a_fifth_of_the_memory_is_refused(keys):
     feed_all(KeyFeed(keys, Collector(keys, memory=1 << 22)), text)
 
 
-def test_what_is_plain_what_is_copied_and_where_text_may_be_cut():
+def test_each_tokenizer_has_the_expected_feed_mode_and_split_boundaries():
     assert [t for t in TOKENIZERS if is_plain(KeyExtraction(t))] == ["whitespace", "ascii", "lines"]
     assert [t for t in TOKENIZERS if is_copied(KeyExtraction(t))] == ["regex:[a-z]+|é"]
     assert not any(is_plain(KeyExtraction(t, n_max=2)) for t in TOKENIZERS)

@@ -56,7 +56,7 @@ def written_for(lines, mark):
 @each("mark", [False, True])
 @each("lower", [False, True])
 @each("pattern", PATTERNS)
-def test_it_writes_what_re_finds_in_each_line(pattern, lower, mark):
+def test_the_expander_writes_the_matches_of_re_for_each_line(pattern, lower, mark):
     expected = written_for(tokens_of(TEXT, pattern, lower), mark)
     for room in (1, 2, 64, 4096):
         assert expand(RegexExpander(pattern, lower, mark), [TEXT], room) == expected
@@ -77,26 +77,26 @@ def test_the_answer_does_not_depend_on_where_the_text_is_cut(pattern, cut):
     room=st.integers(1, 9),
     cut=st.integers(0, 30),
 )
-def test_any_text_in_any_pieces(text, pattern, lower, mark, room, cut):
+def test_arbitrary_text_in_any_pieces_gives_the_matches_of_re(text, pattern, lower, mark, room, cut):
     expected = written_for(tokens_of(text, pattern, lower), mark)
     assert expand(RegexExpander(pattern, lower, mark), [text[:cut], text[cut:]], room) == expected
 
 
-def test_lines_longer_than_what_is_taken_at_a_time():
+def test_lines_longer_than_a_chunk_are_tokenized():
     text = b"x " * 100_000 + b"\n" + b"y " * 3 + b"\n" + b"z" * 200_000
     expected = written_for(tokens_of(text, "[a-z]+"), False)
     assert expand(RegexExpander("[a-z]+", False, False), [text], 4096) == expected
     assert expand(RegexExpander("[a-z]+", False, False), [text[:99_999], text[99_999:]], 4096) == expected
 
 
-def test_no_text_has_no_tokens():
+def test_empty_text_has_no_tokens():
     assert expand(RegexExpander(".", False, True), [b""], 10) == b""
 
 
 @each(
     "pattern", ["(", "[", "a{2,1}", "*", r"\x", "(?u)a", "(?P<a>)(?P<a>)", "(?<=a*)b", "a{1,99999999999}", "(" * 3000]
 )
-def test_what_does_not_parse_is_refused_by_its_text(pattern):
+def test_an_invalid_pattern_is_refused_and_quoted(pattern):
     with pytest.raises(UsageError, match="not a regular expression") as error:
         compile_tokens(pattern)
     assert str(error.value).count("\n") == 0

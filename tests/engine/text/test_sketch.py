@@ -61,7 +61,7 @@ def test_the_estimate_is_near_and_does_not_depend_on_splits(words, tmp_path):
     ],
     ids=str,
 )
-def test_its_registers_are_those_of_the_keys(tmp_path, keys):
+def test_sketch_registers_match_those_of_the_keys(tmp_path, keys):
     (tmp_path / "in").write_bytes(b"to be or\nnot 22 33\n\nTO BE")
     (result,) = run(os.fsencode(tmp_path / "in"), [(0, 25)], tmp_path, keys)
     tokens = {
@@ -77,7 +77,7 @@ def test_its_registers_are_those_of_the_keys(tmp_path, keys):
         assert list(file.read()) == reference.hyperloglog(tokens, PRECISION)
 
 
-def test_no_sketches_are_no_keys():
+def test_the_estimate_without_sketches_is_zero():
     assert merge_sketches([]).estimate() == 0
 
 
@@ -93,7 +93,7 @@ def test_a_sketch_that_changed_is_corrupt(words, tmp_path):
         merge_sketches([result])
 
 
-def test_what_it_holds_is_16_kib():
+def test_a_sketch_takes_16_kib():
     sketch = Sketch("whitespace", False, 1 << 20)
     assert (1 << PRECISION) <= sketch.memory_bytes <= (1 << PRECISION) + 4096
     assert sketch.state == HyperLogLog(PRECISION).registers

@@ -40,7 +40,7 @@ def test_all_of_the_code_travels():
     assert code.co_exceptiontable == copied.co_exceptiontable
 
 
-def test_methods_of_a_class_that_goes_by_value_keep_theirs():
+def test_methods_of_a_class_pickled_by_value_keep_their_file_name():
     Local.__module__ = "__main__"
     copied = copy_of(Local)
     assert copied.method.__code__.co_filename == Local.method.__code__.co_filename == "<string>"

@@ -64,7 +64,7 @@ def test_two_values_have_one_digest_where_they_are_the_same_and_only_there(one, 
 
 
 @given(VALUES)
-def test_it_does_not_show_whether_equal_constants_are_one_object(value):
+def test_the_identity_of_equal_constants_does_not_affect_the_digest(value):
     copied = copy.deepcopy(value)
     assert CanonicalHasher().walk([value, copied]) == CanonicalHasher().walk([copied, value])
     assert CanonicalHasher().walk(copy.deepcopy(value)) == CanonicalHasher().walk(value)
@@ -72,13 +72,13 @@ def test_it_does_not_show_whether_equal_constants_are_one_object(value):
 
 
 @given(st.lists(CONSTANTS, max_size=4).map(tuple))
-def test_a_constant_twice_is_as_two_equal_ones(value):
+def test_a_repeated_constant_hashes_like_two_equal_constants(value):
     assert CanonicalHasher().walk((value, value, [])) == CanonicalHasher().walk((value, copy.deepcopy(value), []))
     assert CanonicalHasher().walk([value, value]) == CanonicalHasher().walk([value, (*value,)])
 
 
 @given(st.permutations([(1, frozenset({"a"})), "b", 2.5, (), ("c", ((),)), None]))
-def test_the_order_in_which_a_set_was_filled_does_not_show(members):
+def test_set_insertion_order_does_not_affect_the_digest(members):
     assert CanonicalHasher().walk(set(members)) == CanonicalHasher().walk({members[-1], *members})
     one = CanonicalHasher().walk(frozenset(members))
     assert one == CanonicalHasher().walk(frozenset(reversed(members)))
@@ -86,7 +86,7 @@ def test_the_order_in_which_a_set_was_filled_does_not_show(members):
 
 
 @each("size", [0, 1, BULK_ITEMS - 1, BULK_ITEMS, BULK_ITEMS + 1, 3 * BULK_ITEMS])
-def test_long_sequences(size):
+def test_different_long_sequences_have_different_digests(size):
     values = list(range(size))
     digests = {
         CanonicalHasher().walk(one)
@@ -96,13 +96,13 @@ def test_long_sequences(size):
 
 
 @each("size", [BYTES_LARGE - 1, BYTES_LARGE, BYTES_LARGE + 1, 1 << 20])
-def test_long_text_and_bytes(size):
+def test_different_long_strings_and_bytes_have_different_digests(size):
     values = ["é" * size, "é" * (size - 1) + "e", b"x" * size, b"x" * (size - 1), "x" * size, "\udc80" * size]
     assert len({CanonicalHasher().walk(value) for value in values}) == len(values)
     assert CanonicalHasher().walk("é" * size) == CanonicalHasher().walk("".join(["é"] * size))
 
 
-def test_what_marshal_will_not_write_at_once_is_written_apart(monkeypatch):
+def test_a_list_that_marshal_refuses_is_hashed_item_by_item(monkeypatch):
     real = canonical.dumps
 
     def dumps(value, version):
@@ -120,7 +120,7 @@ def test_what_marshal_will_not_write_at_once_is_written_apart(monkeypatch):
 # ---- sharing, cycles, depth -------------------------------------------------------------
 
 
-def test_what_is_shared_and_can_change_is_other_than_two_equal_ones():
+def test_a_shared_mutable_object_hashes_differently_from_two_equal_ones():
     shared = []
     assert CanonicalHasher().walk([shared, shared]) != CanonicalHasher().walk([[], []])
     pair = (shared, 1)
@@ -173,7 +173,7 @@ def test_depth_does_not_exhaust_the_stack(wrap, depth):
 
 @each("wrap", [lambda x: (x, x), lambda x: [x, x], lambda x: frozenset({(x, 1), (x, 2)})])
 @each("bottom", [(1,), frozenset({2})])
-def test_what_would_be_walked_a_trillion_times_is_walked_once(wrap, bottom):
+def test_a_heavily_shared_object_is_walked_once(wrap, bottom):
     value = bottom
     for _ in range(40):
         value = wrap(value)
@@ -199,13 +199,13 @@ def test_sets_of_objects_have_no_order(order):
     assert fingerprint_of(things("abc", order)) != fingerprint_of(things("abd", order))
 
 
-def test_a_frozenset_of_objects_is_one_thing_and_not_the_next_that_equals_it():
+def test_a_shared_frozenset_of_objects_hashes_differently_from_two_equal_ones():
     one = frozenset({Thing(1), "x"})
     other = frozenset({Thing(1), "x"})
     assert fingerprint_of([one, one]) != fingerprint_of([one, other])
 
 
-def test_what_holds_a_class_is_written_alike_whether_a_set_had_it_before_or_not():
+def test_a_tuple_with_a_class_hashes_alike_whether_or_not_a_set_contained_it():
     pairs = [(Thing, number) for number in range(3)]
     equal = [(Thing, number) for number in range(3)]
     assert fingerprint_of([set(pairs), *pairs]) == fingerprint_of([set(equal), *pairs])
@@ -220,11 +220,11 @@ def ring(names):
     return made
 
 
-def test_sets_that_lead_back_to_themselves():
+def test_cyclic_sets_have_order_independent_fingerprints():
     assert fingerprint_of(ring("abc")) == fingerprint_of(ring("cab")) != fingerprint_of(ring("abd"))
 
 
-def test_a_class_whose_set_holds_its_own_instances():
+def test_a_class_with_a_set_of_its_own_instances_can_be_fingerprinted():
     def made(names):
         class Known:
             found: set = set()  # noqa: RUF012 - shared by all, which is the point
@@ -244,7 +244,7 @@ def test_a_class_whose_set_holds_its_own_instances():
     assert fingerprint_of(both) == fingerprint_of({made("ba"), made("ab")})
 
 
-def test_where_sets_reach_too_much_types_are_what_counts(monkeypatch):
+def test_sets_that_reach_too_many_objects_are_hashed_by_type(monkeypatch):
     monkeypatch.setattr(canonical, "SET_STEPS_MAX", 100)
 
     def net(size, last):

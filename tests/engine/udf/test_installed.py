@@ -50,7 +50,7 @@ JSON = vars(json).get("__version__", "")  # it has none from Python 3.15 on
         (5, None),
     ],
 )
-def test_versions_of_modules(module, version, monkeypatch):
+def test_library_modules_report_their_versions(module, version, monkeypatch):
     if module == "__main__":  # pytest's own is a library's
         monkeypatch.setitem(sys.modules, "__main__", types.ModuleType("__main__"))
     assert LibraryModules().version(module) == version
@@ -70,7 +70,7 @@ def test_a_folder_for_packages_makes_a_library_and_any_other_does_not(folder, tm
     assert LibraryModules().version("some_thing") is None
 
 
-def test_a_file_of_the_users_with_the_name_of_a_library_is_the_users(tmp_path, monkeypatch):
+def test_a_user_file_named_like_a_library_is_user_code(tmp_path, monkeypatch):
     module = types.ModuleType("queue")
     module.__file__ = os.fspath(tmp_path / "queue.py")
     monkeypatch.setitem(sys.modules, "queue", module)
@@ -90,7 +90,7 @@ def test_a_file_of_the_users_with_the_name_of_a_library_is_the_users(tmp_path, m
         (type(iter([])), "list_iterator"),
     ],
 )
-def test_what_is_found_in_a_library_has_a_place_there(value, name):
+def test_a_library_object_is_located_by_module_and_name(value, name):
     place = LibraryModules().place(value)
     assert place is not None and place[:2] == (original_name(value.__module__), name)
 
@@ -104,7 +104,7 @@ def inner_function_of_a_library():
     [
         Mine,
         Mine.method,
-        test_versions_of_modules,
+        test_library_modules_report_their_versions,
         lambda: 0,
         poses_as_dumps,
         5,
@@ -113,11 +113,11 @@ def inner_function_of_a_library():
         inner_function_of_a_library(),
     ],
 )
-def test_what_is_the_users_has_none(value):
+def test_a_user_object_has_no_library_location(value):
     assert LibraryModules().place(value) is None
 
 
-def test_a_function_of_the_users_that_replaces_a_librarys_is_the_users(monkeypatch):
+def test_a_user_function_patched_into_a_library_is_user_code(monkeypatch):
     monkeypatch.setattr(json, "dumps", poses_as_dumps)
     assert LibraryModules().place(json.dumps) is None
 

@@ -51,7 +51,7 @@ def there(job, data):
     return load_program(data)
 
 
-def test_functions_stand_by_name_and_the_file_is_not_needed(job):
+def test_functions_are_pickled_by_name_and_the_file_is_not_needed(job):
     data = dump_program([job.keep, job.size, job.Job])
     assert SOURCE in data, "the bytes themselves travel"
     keep, size, kind = there(job, data)
@@ -60,12 +60,12 @@ def test_functions_stand_by_name_and_the_file_is_not_needed(job):
     assert keep is sys.modules["job_of_a_test"].keep
 
 
-def test_a_second_task_has_the_module_that_is_there(job):
+def test_a_second_task_reuses_the_loaded_module(job):
     data = dump_program([job.keep])
     assert there(job, data)[0] is load_program(data)[0]
 
 
-def test_what_the_driver_changed_since_travels_and_nothing_else(job):
+def test_only_state_that_the_driver_changed_after_loading_is_sent(job):
     assert changes(job) == []
     job.LIMIT = 3
     job.Job.least = 1
@@ -102,7 +102,7 @@ def test_a_traceback_shows_the_lines_that_ran(job):
     assert (last.filename, last.lineno, last.line) == ("/nowhere/job_of_a_test.py", 22, "return int(word)")
 
 
-def test_one_that_fails_to_run_leaves_no_module():
+def test_a_job_file_that_fails_to_run_leaves_no_module():
     before = sys.argv
     with pytest.raises(ZeroDivisionError):
         load_job_file(JobFile("job_that_fails", "/x.py", b"1 / 0", ("x",)))
@@ -121,11 +121,11 @@ def test_one_that_fails_to_run_leaves_no_module():
         ("/a/pytest.py", "job_file_pytest"),
     ],
 )
-def test_its_name_is_no_other_modules(path, name):
+def test_the_module_name_of_a_job_file_collides_with_no_other_module(path, name):
     assert module_name(path) == name
 
 
-def test_changes_are_put_where_they_were(job):
+def test_changes_are_applied_to_the_module_and_its_classes(job):
     apply(job, [("", "NEW", 1), ("Job", "seen", [2])])
     assert (job.NEW, job.Job.seen) == (1, [2])
     assert pickle.dumps(job.Job) and os.path.basename(job.__file__) == "job_of_a_test.py"

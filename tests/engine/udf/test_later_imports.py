@@ -6,7 +6,7 @@ import sys
 from mrcore.engine.udf.later_imports import imported_later
 
 
-def test_they_are_found_through_each_other_but_not_in_libraries(tmp_path, monkeypatch):
+def test_deferred_imports_are_found_transitively_but_not_in_libraries(tmp_path, monkeypatch):
     files = {
         "first_of_mine.py": "import json\n\n\ndef f():\n    import later_a, later_b.inner as inner\n",
         "later_a.py": "'\\d is no escape'\nfrom later_b import (\n    other,\n    VALUE)\n"

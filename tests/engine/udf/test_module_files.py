@@ -39,7 +39,7 @@ def test_a_driver_knows_each_file_as_it_loaded_it(folder):
     )
 
 
-def test_a_program_knows_them_as_they_stand_when_the_job_begins(folder):
+def test_a_program_checksums_module_files_as_of_the_job_start(folder):
     load("one_of_mine")
     (folder / "one_of_mine.py").write_text("X = 2\n")
     assert checks_of_modules()[str(folder / "one_of_mine.py")] == xxhash.xxh3_128_hexdigest(b"X = 2\n")
@@ -59,7 +59,7 @@ def test_a_worker_names_the_file_that_differs(folder, name):
     assert load(name)[0].X == 2
 
 
-def test_what_is_installed_or_ours_is_not_looked_at(folder):
+def test_installed_and_mrcore_modules_are_not_checked(folder):
     import json
 
     load("one_of_mine")
@@ -67,7 +67,7 @@ def test_what_is_installed_or_ours_is_not_looked_at(folder):
     assert not {json.__file__, pytest.__file__, sys.modules["mrcore.engine"].__file__} & set(found)
 
 
-def test_one_that_is_gone_is_nobodys(folder):
+def test_a_deleted_module_file_has_no_checksum(folder):
     load("one_of_mine")
     (folder / "one_of_mine.py").unlink()
     assert str(folder / "one_of_mine.py") not in checks_of_modules()

@@ -155,7 +155,7 @@ def test_a_set_has_the_same_bytes_however_it_was_put_together(held):
     assert loads(dump_by_name(held(one))) == held(other)
 
 
-def test_what_holds_itself_or_shares_its_parts_stays_so():
+def test_cycles_and_shared_references_survive_pickling():
     shared = ["a"]
     loop = [shared, shared, {1, 2}]
     loop.append(loop)

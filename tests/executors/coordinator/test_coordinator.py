@@ -24,7 +24,7 @@ CHECK = bytes(8)
 FRAMES = StampedFrames(ProcessClock())
 
 
-def test_a_job_is_run_published_and_told_of(room):
+def test_a_job_is_run_published_and_reported(room):
     room.submit()
     peer = room.peer("ann")
     (start,) = peer.register()
@@ -41,7 +41,7 @@ def test_a_job_is_run_published_and_told_of(room):
     assert room.coordinator.scheduler.ledger.jobs["j"].counters == {"records": 5}
 
 
-def test_nothing_is_said_before_the_flush(room):
+def test_no_message_is_sent_before_the_flush(room):
     room.submit()
     peer = room.peer("ann")
     peer.say(wire.Register("ann", 0, 1, 1, "host", ()))
@@ -65,7 +65,7 @@ def test_records_are_durable_before_anything_that_follows_them(room):
     assert room.log.index(("publish", str(second.attempt))) > room.log.index(room.heard(JobEnded)[0])
 
 
-def test_a_sync_that_fails_ends_the_coordinator_and_nothing_was_said(room, monkeypatch):
+def test_a_failed_sync_stops_the_coordinator_before_any_message_is_sent(room, monkeypatch):
     peer = room.peer("ann")
     peer.register()
 
@@ -91,7 +91,7 @@ def test_several_events_share_one_sync(room, monkeypatch):
     assert len(syncs) == 1 and len(room.heard(JobAdmitted)) == 3
 
 
-def test_what_was_submitted_survives_a_loss_of_power(room):
+def test_a_submitted_job_survives_a_power_failure(room):
     room.submit()
     peer = room.peer("ann")
     (start,) = peer.register()
@@ -154,7 +154,7 @@ def test_a_mistake_of_a_peer_closes_its_connection_only(room, data):
     assert [worker for worker, _ in room.errors] == ["ann"]
 
 
-def test_who_has_another_token_is_refused(room):
+def test_a_peer_with_a_wrong_token_is_refused(room):
     unauthenticated_peer = room.peer("eve", b"another token, as long")
     assert unauthenticated_peer.line.closed and "token" in room.errors[0][1]
 
@@ -179,7 +179,7 @@ def test_a_silent_worker_loses_its_lease(room):
 TWO = (StageSpec(1), StageSpec(1, (0,)))
 
 
-def test_a_reader_is_told_where_its_inputs_are(room):
+def test_a_reader_receives_the_locations_of_its_inputs(room):
     room.submit(stages=TWO)
     ann = room.peer("ann")
     (first,) = ann.register(addresses=("ann:7",))
@@ -189,7 +189,7 @@ def test_a_reader_is_told_where_its_inputs_are(room):
     assert (second.inputs, second.inputs_total) == ((fields.InputFile(name, 9, CHECK, ("ann:7",)),), 1)
 
 
-def test_a_reader_is_told_of_a_holder_that_comes_back_or_moves(room):
+def test_a_reader_is_notified_when_a_holder_returns_or_moves(room):
     room.submit(stages=TWO)
     ann = room.peer("ann")
     (first,) = ann.register(addresses=("ann:7",))
@@ -206,7 +206,7 @@ def test_a_reader_is_told_of_a_holder_that_comes_back_or_moves(room):
     assert bob.hear() == [], "that is known"
 
 
-def test_a_reader_is_told_of_all_that_a_holder_that_moves_has_however_it_heard_of_it(room):
+def test_a_reader_gets_new_locations_for_all_outputs_of_a_moved_holder(room):
     room.submit(stages=(StageSpec(3), StageSpec(1, (0,), fetch_from_percent=0)))
     bob = room.peer("bob")
     ann = room.peer("ann")
@@ -221,7 +221,7 @@ def test_a_reader_is_told_of_all_that_a_holder_that_moves_has_however_it_heard_o
     assert {file.name for file in told.inputs} == {f"j.0.{start.attempt.task}.0" for start in maps[:2]}
 
 
-def test_a_worker_that_comes_costs_nothing_for_each_reader_and_input_that_it_has_no_part_in(room, monkeypatch):
+def test_registering_a_worker_costs_nothing_for_unrelated_readers_and_inputs(room, monkeypatch):
     room.submit(stages=(StageSpec(9), StageSpec(4, (0,), fetch_from_percent=0)))
     ann = room.peer("ann")
     first = ann.register(slots=13, addresses=("ann:7",))
@@ -247,7 +247,7 @@ def test_inputs_on_the_disk_that_all_share_have_no_address(room):
     assert [file.addresses for file in second.inputs] == [()]
 
 
-def test_an_attempt_that_cannot_be_told_of_fails(room, monkeypatch):
+def test_an_attempt_whose_start_message_is_too_large_fails(room, monkeypatch):
     monkeypatch.setattr(FROM_COORDINATOR, "size_max", 1000)
     room.spec_bytes = 1000
     ann = room.peer("ann")
@@ -267,7 +267,7 @@ def test_a_job_that_is_cancelled_is_stopped(room):
     assert room.log[-1] == ("end", "j", "cancelled", "")
 
 
-def test_a_worker_that_drains_gets_no_more(room):
+def test_a_draining_worker_gets_no_more_tasks(room):
     ann = room.peer("ann")
     ann.register()
     ann.say(wire.Drain(ann.generation, S))
@@ -275,7 +275,7 @@ def test_a_worker_that_drains_gets_no_more(room):
     assert ann.hear() == [] and not ann.line.closed
 
 
-def test_a_job_that_makes_no_sense_is_the_users_mistake(room):
+def test_an_invalid_job_is_a_usage_error(room):
     with pytest.raises(UsageError):
         room.submit("no good name")
     room.submit()
@@ -312,7 +312,7 @@ def test_a_coordinator_that_is_stopped_closes_what_it_has(room):
     assert room.coordinator.scheduler.ledger.life == 2
 
 
-def test_an_output_that_is_nobodys_is_removed_where_it_is(room):
+def test_an_orphaned_output_is_discarded_at_its_holder(room):
     ann = room.peer("ann")
     ann.register(addresses=("ann:7",))
     attempt = AttemptId("j", 0, 0, 3)
@@ -324,7 +324,7 @@ def test_an_output_that_is_nobodys_is_removed_where_it_is(room):
     assert room.log[-1] == ("discard", "j.0.0.3")
 
 
-def test_what_is_for_a_worker_that_is_gone_is_dropped(room):
+def test_messages_for_a_departed_worker_are_dropped(room):
     out: Dispatcher = room.coordinator._dispatcher
     attempt = AttemptId("j", 0, 0, 3)
     for action in (

@@ -10,7 +10,7 @@ from mrcore.wire import cluster_messages as wire
 CHECK = bytes(8)
 
 
-def test_a_connection_that_breaks_while_it_is_spoken_to_is_closed(room):
+def test_a_connection_that_breaks_during_a_send_is_closed(room):
     ann = room.peer("ann")
     bob = room.peer("bob")
     ann.register()
@@ -25,7 +25,7 @@ def test_a_connection_that_breaks_while_it_is_spoken_to_is_closed(room):
     assert len(room.heard(AttemptCharged)) == 1
 
 
-def test_a_worker_whose_connection_breaks_goes_on_with_its_attempts(room):
+def test_a_worker_whose_connection_breaks_continues_its_attempts(room):
     room.submit()
     old = room.peer("ann")
     (start,) = old.register()
@@ -52,7 +52,7 @@ def test_a_registration_that_comes_late_on_an_old_connection_ends_nothing(room):
     assert room.log[-1] == ("end", "j", "succeeded", "")
 
 
-def test_a_heartbeat_is_answered_when_what_was_said_before_it_is_durable(room):
+def test_a_heartbeat_is_answered_once_earlier_messages_are_durable(room):
     room.submit()
     ann = room.peer("ann")
     (start,) = ann.register()
@@ -83,7 +83,7 @@ def test_a_second_registration_on_a_connection_begins_anew(room):
     assert len(room.heard(AttemptCommitted)) == 1
 
 
-def test_a_zombie_on_an_old_connection_hears_that_its_lease_is_over(room):
+def test_a_zombie_on_an_old_connection_learns_that_its_lease_expired(room):
     room.submit()
     old = room.peer("ann")
     new = room.peer("ann")
@@ -97,7 +97,7 @@ def test_a_zombie_on_an_old_connection_hears_that_its_lease_is_over(room):
     assert room.log[-1] == ("end", "j", "succeeded", "")
 
 
-def test_a_zombie_on_a_new_connection_hears_it_too(room):
+def test_a_zombie_on_a_new_connection_learns_that_its_lease_expired(room):
     old = room.peer("ann")
     old.register()
     room.coordinator.close(old.session, room.now_ns)

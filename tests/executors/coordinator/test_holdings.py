@@ -93,7 +93,7 @@ def of_kind(kind, peer):
     return [message for message in peer.hear() if isinstance(message, kind)]
 
 
-def test_a_worker_of_another_host_copies_outputs_and_readers_are_told_of_it(room, holder):
+def test_a_worker_of_another_host_copies_outputs_and_readers_are_notified(room, holder):
     room.submit("first", hold=True, replicas=2)
     (start,) = holder.hear()
     near = room.peer("near")

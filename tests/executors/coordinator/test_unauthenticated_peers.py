@@ -65,7 +65,7 @@ def test_inside_tls_garbage_and_a_frame_of_4_gib_end_a_connection_at_once(ground
         ground.errors.clear()
 
 
-def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(ground):
+def test_silent_unauthenticated_peers_are_dropped_after_ten_seconds(ground):
     ground.unauthenticated_peer()
     ground.unauthenticated_peer(TlsFilter(dialler_context()).take())
     ground.dial(begin=lambda binding, deadline_ns: Says(b""))
@@ -80,7 +80,7 @@ def test_who_says_nothing_more_has_ten_seconds_and_then_all_of_them_are_gone(gro
     assert "did not authenticate in time" in ground.notes[0]
 
 
-def test_who_sends_too_much_before_a_proof_is_refused(ground):
+def test_a_peer_that_sends_too_much_before_authenticating_is_refused(ground):
     record = b"\x16\x03\x01\x40\x00"  # of TLS, with 16 KiB
     hello_of_64_kib = b"\x01\x01\x00\x00"
     ground.unauthenticated_peer(record + hello_of_64_kib + bytes((1 << 14) - 4) + record + bytes(1 << 14))
@@ -88,7 +88,7 @@ def test_who_sends_too_much_before_a_proof_is_refused(ground):
     assert "sent more than 16384 bytes" in ground.notes[0]
 
 
-def test_when_there_are_too_many_the_oldest_of_the_scanner_goes_and_a_worker_gets_in(ground):
+def test_the_oldest_connections_of_a_scanner_are_evicted_so_a_worker_can_connect(ground):
     ground.listener.close()
     ground.listener = ground.listen(unauthenticated_max=8)
     ground.unauthenticated_peer(host="127.0.0.2")
@@ -113,7 +113,7 @@ class Full:
         raise self.errors.pop(0)
 
 
-def test_without_a_free_descriptor_an_unauthenticated_peer_goes_or_the_listener_rests(ground):
+def test_without_free_descriptors_a_peer_is_evicted_or_the_listener_pauses(ground):
     ground.unauthenticated_peer()
     ground.loop.until(lambda: ground.listener._unauthenticated)
     full = OSError(errno.EMFILE, "Too many open files")
@@ -128,7 +128,7 @@ def test_without_a_free_descriptor_an_unauthenticated_peer_goes_or_the_listener_
     ground.loop.until(lambda: ground.connected)
 
 
-def test_a_defect_that_an_unauthenticated_peer_finds_costs_his_connection_alone(ground):
+def test_a_bug_triggered_by_an_unauthenticated_peer_closes_only_its_connection(ground):
     def fail(binding, deadline_ns):
         raise RuntimeError("a defect")
 

@@ -26,7 +26,7 @@ index = st.integers(0, (1 << 31) - 1)
 
 
 @given(st.builds(AttemptId, st.from_regex(r"\A[A-Za-z0-9][A-Za-z0-9_-]{0,89}\Z"), index, index, index))
-def test_the_name_of_an_output_says_whose_it_is(attempt):
+def test_an_output_name_identifies_its_owner(attempt):
     assert parse_output_name(str(attempt)) == attempt
 
 
@@ -52,7 +52,7 @@ def test_the_longest_name_of_an_output_fits_the_wire():
         "j" * 91 + ".1.2.3",
     ],
 )
-def test_what_is_no_name_of_an_output_is_refused(name):
+def test_an_invalid_output_name_is_refused(name):
     with pytest.raises(ProtocolError, match="not the name of an output"):
         parse_output_name(name)
 
@@ -107,7 +107,7 @@ def test_a_message_means_an_event_under_the_generation_that_it_bears(message, ev
         wire.OutputLost(3, "passwd", LossReason.MISSING),
     ],
 )
-def test_a_message_that_names_what_is_not_the_speakers_is_refused(message):
+def test_a_message_naming_something_its_sender_does_not_own_is_refused(message):
     with pytest.raises(ProtocolError):
         event_of(message, "w")
 
@@ -121,7 +121,7 @@ def test_inputs_beyond_the_limit_of_a_message_follow_in_more(monkeypatch):
     assert [message.inputs for message in more] == [tuple(inputs[2:4]), tuple(inputs[4:])]
 
 
-def test_records_to_skip_are_told_as_far_as_a_message_has_room():
+def test_records_to_skip_are_sent_up_to_the_message_size_limit():
     names = [translation.record_name(fields.RecordPosition(b"p", offset)) for offset in range(fields.SKIPS_MAX + 1)]
     (message,) = translation.start_messages(actions.StartAttempt("w", 3, NAME, 0, skip=tuple(names)), b"", [])
     assert FROM_COORDINATOR.decode(FROM_COORDINATOR.encode(message)).skip[-1].offset == fields.SKIPS_MAX - 1

@@ -44,7 +44,7 @@ def test_a_program_gets_groups_of_parquet_without_pyarrow(path, tmp_path):
 
 
 @pytest.mark.parametrize("limit", [0, asking.QUESTION_BYTES], ids=["too long", "no idle worker"])
-def test_this_process_looks_itself_if_no_worker_does(path, monkeypatch, limit):
+def test_the_driver_samples_splitters_itself_if_no_worker_does(path, monkeypatch, limit):
     rows = RowSource((), Parquet(), COLUMNS)
     grouping = Grouping(COLUMNS, ("k",), (RowAggregate("n", "count"),))
     wanted = RowKeys(((bytes(path), path.stat().st_size, False, None, ""),), 4, rows, grouping)

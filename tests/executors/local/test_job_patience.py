@@ -10,7 +10,7 @@ from mrcore.executors.local import job
 @pytest.mark.parametrize(
     ("due_s", "is_over", "timeout_s"), [(0.0625, False, 0.0625), (-1, False, 0.001), (-1, True, 0.25)]
 )
-def test_it_wakes_when_the_record_is_due_and_never_spins(monkeypatch, due_s, is_over, timeout_s):
+def test_a_job_wakes_when_its_record_is_due_and_never_spins(monkeypatch, due_s, is_over, timeout_s):
     monkeypatch.setattr(job, "time", SimpleNamespace(monotonic=lambda: 8.0, monotonic_ns=lambda: 0))
     monkeypatch.setattr(job, "TICK_S", 0.25)
     coordinator = SimpleNamespace(scheduler=SimpleNamespace(quiet_s=lambda now_ns, most_s: most_s))

@@ -171,7 +171,7 @@ def test_a_stream_is_read_once_and_no_more(work):
     assert "a stream, which cannot be read again" in str(error.value)
 
 
-def test_a_file_system_without_sockets_is_no_hindrance(work, monkeypatch):
+def test_a_job_runs_on_a_file_system_without_sockets(work, monkeypatch):
     real = local_executor.listen
     asked = []
 
@@ -200,7 +200,7 @@ def interrupted(work, step, after):
 
 
 @pytest.mark.parametrize("after", [1, 3, 5])
-def test_what_was_done_before_a_crash_is_not_done_again(work, after):
+def test_tasks_finished_before_a_crash_are_not_repeated(work, after):
     folder = marks(work)
     step = python_step(work, marking(folder), 5)
     interrupted(work, step, after)
@@ -214,7 +214,7 @@ def test_what_was_done_before_a_crash_is_not_done_again(work, after):
 
 
 @pytest.mark.parametrize("harm", [os.unlink, lambda path: os.truncate(path, 1)])
-def test_what_a_crash_took_is_made_again_and_only_that(work, harm):
+def test_only_outputs_lost_in_a_crash_are_recomputed(work, harm):
     folder = marks(work)
     step = python_step(work, marking(folder), 4)
     with executor_of(work, 1, durable=True) as executor:
@@ -228,7 +228,7 @@ def test_what_a_crash_took_is_made_again_and_only_that(work, harm):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("after", some([0, 2, 4, 5], 1, 3, rest="slow"))
-def test_two_halves_go_on_to_the_same_bytes(work, after):
+def test_an_interrupted_map_reduce_step_resumes_to_the_same_bytes(work, after):
     interrupted(work, work.count_step(4), after)
     control = JobControl()
     with executor_of(work, 2, durable=True) as executor:
@@ -260,7 +260,7 @@ def test_a_later_step_reads_what_an_earlier_one_made_even_if_it_was_lost(work, d
     assert "reduce 0 of step 1, repeat 1" in map(replay.label, replay.attempts)
 
 
-def test_what_is_lost_of_a_step_is_made_before_a_later_one_goes_on(work):
+def test_lost_outputs_of_a_step_are_recomputed_before_a_later_step_resumes(work):
     steps = [python_step(work, marking(marks(work)), tasks) for tasks in (2, 4)]
     with executor_of(work, 1, durable=True) as executor:
         lost = [result.output for _, result in executor.run(steps[0])]
@@ -270,7 +270,7 @@ def test_what_is_lost_of_a_step_is_made_before_a_later_one_goes_on(work):
         assert [len(list(executor.run(step))) for step in steps] == [2, 4]
 
 
-def test_files_of_a_step_whose_journal_is_gone_are_nobodys(work):
+def test_files_of_a_step_without_a_journal_are_removed(work):
     stray = os.path.join(work.folder, b"p0.0.0.3")
     open(stray, "wb").close()
     with executor_of(work, 1, durable=True) as executor:
@@ -278,7 +278,7 @@ def test_files_of_a_step_whose_journal_is_gone_are_nobodys(work):
     assert not os.path.exists(stray)
 
 
-def test_files_of_attempts_that_a_crash_cut_off_are_nobodys(work):
+def test_files_of_attempts_cut_off_by_a_crash_are_removed(work):
     interrupted(work, work.count_step(4), 2)
     strays = [os.path.join(work.folder, name) for name in (b"p0.0.1.77", b"p0.1.0.5.merge-1")]
     for stray in strays:
@@ -329,7 +329,7 @@ def test_tasks_that_need_less_or_more_than_before_a_crash_are_run(work, memory):
 # ---- the thread ----------------------------------------------------------------------------------
 
 
-def test_who_is_interrupted_while_it_waits_for_the_end_waits_again(work, monkeypatch):
+def test_an_interrupted_wait_for_shutdown_is_retried(work, monkeypatch):
     class Interrupted(threading.Event):
         times = 0
 
@@ -356,7 +356,7 @@ def test_who_is_interrupted_while_it_waits_for_the_end_waits_again(work, monkeyp
 
 
 @pytest.mark.slow
-def test_a_stranger_on_the_socket_is_let_go_when_a_step_fails(work):
+def test_an_unknown_peer_on_the_socket_is_disconnected_when_a_step_fails(work):
     folder = marks(work)
 
     def fails(task):
@@ -399,7 +399,7 @@ def test_a_journal_that_cannot_be_closed_harms_no_other_job(work, tmp_path, monk
         assert len(list(running)) == 2 + PARTITIONS
 
 
-def test_a_step_that_no_thread_runs_any_more_is_told_so(work, monkeypatch):
+def test_a_step_fails_if_the_event_loop_thread_has_stopped(work, monkeypatch):
     monkeypatch.setattr(local_executor, "_POLL_S", 0.05)
     pool = WorkerPool(EventLoop())
     monkeypatch.setattr(local_executor, "worker_pool", lambda: pool)

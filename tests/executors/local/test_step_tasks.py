@@ -26,7 +26,7 @@ def failed(attempt, error, text, user_traceback=""):
     return AttemptFailed(attempt, 1, FailureClass.BAD_INPUT, error, text, user_traceback, "where")
 
 
-def test_the_error_is_in_the_words_of_the_attempt_that_ended_the_job_not_of_one_that_failed_after_it(tasks):
+def test_the_job_error_comes_from_the_fatal_attempt_and_not_a_later_one(tasks):
     tasks.fail(FIRST, failed(FIRST, "BudgetError", "no room: raise --tmp-limit"))
     tasks.fail(SECOND, failed(SECOND, "UserCodeError", "another one"))
     tasks.end_job("no room: raise --tmp-limit\nwhere", FIRST)
@@ -41,7 +41,7 @@ def test_the_error_of_a_users_function_has_its_traceback(tasks):
     assert tasks.error.user_traceback == "their traceback"
 
 
-def test_the_end_of_a_process_is_told_with_the_task_that_it_ran(tasks):
+def test_a_process_exit_is_reported_with_its_task(tasks):
     tasks.end_job("a worker process ended: pid 7, killed by SIGKILL\nno line of the error", SECOND)
     assert type(tasks.error) is WorkerLostError
     said, _, where = str(tasks.error).partition(", while it ran map task 2 (")
@@ -49,7 +49,7 @@ def test_the_end_of_a_process_is_told_with_the_task_that_it_ran(tasks):
     assert where.count("\n") == 0
 
 
-def test_the_end_of_a_process_elsewhere_is_told_in_the_same_words(tasks):
+def test_a_remote_process_exit_is_reported_like_a_local_one(tasks):
     how = "a worker process ended: pid 7, killed by SIGKILL"
     record = RecordPosition(b"in", 4)
     tasks.fail(SECOND, AttemptFailed(SECOND, 1, FailureClass.LOST_WORKER, "WorkerLostError", how, record=record))

@@ -68,7 +68,7 @@ def give_and_take(pool, given, wanted, *, fresh=False):
         (ProcessEnvironment({"A": "1"}, (b"/p",)), HERE, False),
     ],
 )
-def test_a_warm_process_is_taken_where_its_surroundings_suit(pool, given, wanted, suits):
+def test_a_warm_process_is_reused_if_its_environment_matches(pool, given, wanted, suits):
     assert given.matches(wanted) == suits
     assert give_and_take(pool, given, wanted) == suits
 
@@ -110,7 +110,7 @@ def test_a_warm_process_is_let_go_after_a_while(pool, monkeypatch):
     assert gone(process.pid)
 
 
-def test_one_that_is_not_to_be_used_again_ends_at_once(pool):
+def test_a_process_that_is_not_reusable_exits_at_once(pool):
     process = on(pool, lambda: pool.take(HERE, fresh=True))
     on(pool, lambda: pool.give(process, HERE, reusable=False))
     assert gone(process.pid)
@@ -245,7 +245,7 @@ def test_clones_end_with_their_parent(tmp_path):
     assert all(map(gone, workers))
 
 
-def test_clients_work_after_each_round_and_now_and_then(pool):
+def test_loop_clients_are_called_after_each_round_and_on_timeout(pool):
     class Client:
         timeout_s = 0.01
 
@@ -262,7 +262,7 @@ def test_clients_work_after_each_round_and_now_and_then(pool):
     on(pool, lambda: pool.loop.remove(client))
 
 
-def test_a_program_has_one_and_a_forked_one_its_own():
+def test_a_program_has_one_pool_and_a_fork_gets_its_own():
     assert worker_pool() is worker_pool()
     read, write = os.pipe()
     pid = os.fork()

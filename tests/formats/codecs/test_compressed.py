@@ -85,7 +85,9 @@ def test_damage_is_an_error_with_the_file(tmp_path, kind):
 def test_other_formats_are_refused_by_their_first_bytes(tmp_path, kind):
     path = tmp_path / "name says nothing"
     path.write_bytes(FOREIGN[kind])
-    with pytest.raises(mr.InputError, match=f"^cannot read {kind} data, detected by its first bytes: .*name says nothing"):
+    with pytest.raises(
+        mr.InputError, match=f"^cannot read {kind} data, detected by its first bytes: .*name says nothing"
+    ):
         words(path)
     (tmp_path / "x.br").write_bytes(b"\x0b\x02\x80a b\n\x03")
     with pytest.raises(mr.InputError, match=r"brotli data, detected by its name: .*x\.br: decompress it: brotli -dc"):
@@ -93,7 +95,7 @@ def test_other_formats_are_refused_by_their_first_bytes(tmp_path, kind):
 
 
 @pytest.mark.parametrize("text", [b"", b"\x1f", b"BZh9 text", b"BZ", b"PK", b"P*M", b"LZIP", b"gzip", b"\xfd7zX", b"Z"])
-def test_text_that_begins_a_little_so_is_text_whatever_its_name_says(tmp_path, text):
+def test_text_that_resembles_magic_bytes_is_read_as_text_under_any_name(tmp_path, text):
     for name in ("f.z", "f.gz", "f.zip"):
         (tmp_path / name).write_bytes(text)
     assert mr.read_text(tmp_path).lines().collect(HERE) == ([text] * 3 if text else [])
@@ -102,7 +104,7 @@ def test_text_that_begins_a_little_so_is_text_whatever_its_name_says(tmp_path, t
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", ["functions", "regex", "index", "run", "workers", "ordered"])
-def test_whatever_reads_text_reads_it(tmp_path, how):
+def test_every_text_reader_decompresses_its_input(tmp_path, how):
     for name, size in (("f", 1), ("large.gz", 70_000)):
         (tmp_path / name).write_bytes(gzip.compress(TEXT * size))
     data = mr.read_text(tmp_path)
@@ -135,7 +137,7 @@ class _Lines(mr.MapReduce):
         yield key, sum(values)
 
 
-def test_its_bytes_are_taken_as_they_are_where_that_is_said(tmp_path):
+def test_compression_none_reads_the_raw_bytes(tmp_path):
     packed = gzip.compress(TEXT, mtime=0)
     (tmp_path / "f.gz").write_bytes(packed)
     assert [word for word, _ in words(tmp_path, compression="none")] == sorted(set(packed.split()))
@@ -145,7 +147,7 @@ def test_its_bytes_are_taken_as_they_are_where_that_is_said(tmp_path):
         mr.read_text(tmp_path, compression="gzip")
 
 
-def test_standard_input(shell):
+def test_compressed_standard_input_is_decompressed(shell):
     for packed in (gzip.compress(TEXT), zstd.compress(TEXT)):
         for arguments in (["wordcount"], ["wordcount", "-"], ["wordcount", "-j", "1", "-"]):
             assert shell.run(*arguments, stdin_bytes=packed).out == b"a\t2\nb\t1\n"
@@ -153,7 +155,7 @@ def test_standard_input(shell):
     assert shell.run("wordcount", stdin_bytes=FOREIGN["zip"]).failed(3, "standard input: pipe it through unzip -p")
 
 
-def test_a_pipe_that_brings_a_byte_at_a_time_is_told(tmp_path):
+def test_compression_is_detected_in_a_pipe_that_delivers_single_bytes(tmp_path):
     os.mkfifo(tmp_path / "pipe")
     (tmp_path / "f.gz").write_bytes(gzip.compress(TEXT))
     script = "(head -c 1 f.gz; sleep 0.05; tail -c +2 f.gz) > pipe"
@@ -162,7 +164,7 @@ def test_a_pipe_that_brings_a_byte_at_a_time_is_told(tmp_path):
 
 
 @pytest.mark.parametrize(("name", "mode"), [("a.tar.gz", "w:gz"), ("a.TGZ", "w:gz"), ("a.tar", "w"), ("a.txz", "w:xz")])
-def test_of_an_archive_the_remedy_gives_the_text_alone(tmp_path, name, mode):
+def test_the_remedy_for_an_archive_extracts_only_its_text(tmp_path, name, mode):
     (tmp_path / "text").write_bytes(TEXT)
     with tarfile.open(tmp_path / name, mode) as archive:
         archive.add(tmp_path / "text", "text")

@@ -40,7 +40,7 @@ def entries_of(path, data):
 @pytest.mark.parametrize(
     ("name", "data", "kind"), [("x.gz", BGZIP, "gzip"), ("x.zst", FRAMES, "zstd")], ids=["bgzip", "zstd"]
 )
-def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
+def test_decompression_can_start_at_each_entry_point(tmp_path, name, data, kind):
     entries = entries_of(tmp_path / name, data)
     assert len(entries) > len(TEXT) // APART / 2
     assert (entries[0], entries[-1]) == (Entry(0, 0), Entry(len(data), len(TEXT)))
@@ -70,7 +70,7 @@ def test_from_each_place_the_rest_can_be_read(tmp_path, name, data, kind):
     ],
     ids=lambda value: value if isinstance(value, str) else len(value),
 )
-def test_other_files_have_no_such_place(tmp_path, name, data):
+def test_unsplittable_files_have_no_entry_points(tmp_path, name, data):
     assert entries_of(tmp_path / name, data) == []
 
 

@@ -61,7 +61,7 @@ def test_faults_are_named():
         text_of(skippable(zstandard.compress(dictionary + bytes(DICTIONARY_MAX))) + frames)
 
 
-def test_no_task_begins_behind_the_dictionary(tmp_path):
+def test_no_task_begins_after_the_dictionary(tmp_path):
     text, dictionary, frames = trained("mill")
     path = tmp_path / "a.txt.zst"
     path.write_bytes(skippable(dictionary) + frames)

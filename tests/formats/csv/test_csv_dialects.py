@@ -94,7 +94,7 @@ def test_a_dialect_gives_the_clean_rows(read, capsys, text, told):
         ("Cities\n\nname,land\nRome,Italy\n", "a.csv", [("Rome", "Italy")]),
     ],
 )
-def test_values_are_what_was_meant(read, text, name, rows):
+def test_dialect_values_are_parsed_as_intended(read, text, name, rows):
     assert [tuple(row.values()) for row in read(text, name).collect(INLINE)] == rows
 
 
@@ -119,7 +119,7 @@ def test_values_are_what_was_meant(read, text, name, rows):
         ("a,a,,\n1,2,3,4\n", {}, [{"a": 1, "a_1": 2, "": 3, "c4": 4}]),
     ],
 )
-def test_options_win(read, text, options, rows):
+def test_explicit_options_override_dialect_detection(read, text, options, rows):
     assert read(text, **options).collect(INLINE) == rows
 
 
@@ -134,7 +134,7 @@ def test_options_win(read, text, options, rows):
         ("a;b\nx;1.500\ny;900\n", 2, "1.500 is read as a fraction.*thousands="),
     ],
 )
-def test_what_may_be_meant_is_told_and_not_changed(read, capsys, text, count, told):
+def test_ambiguous_input_is_reported_and_left_unchanged(read, capsys, text, count, told):
     assert read(text).agg(n=mr.count()).collect(INLINE) == [{"n": count}]
     assert re.search(told, capsys.readouterr().err)
 
@@ -145,7 +145,7 @@ def test_a_file_of_tsv_without_quotes_leaves_the_quoting_of_others_alone(tmp_pat
     assert [row["t"] for row in mr.read_csv(tmp_path).collect(INLINE)] == ["a\nb\tc", "z"]
 
 
-def test_a_value_over_several_lines_in_the_only_column_of_tsv_is_told(read, capsys):
+def test_a_multiline_value_in_single_column_tsv_is_reported(read, capsys):
     assert read('t\n"So it\ngoes."\n', "a.tsv").size(INLINE) == 1
     assert "quote=''" in capsys.readouterr().err
     assert read('t\n"So it\ngoes."\n', "a.tsv", quote="").size(INLINE) == 2
@@ -158,7 +158,7 @@ def test_each_file_has_its_own_title(tmp_path):
 
 
 @pytest.mark.parametrize("write", ["write_csv", "write_tsv"])
-def test_own_output_comes_back(tmp_path, capsys, write):
+def test_csv_written_by_mrcore_round_trips(tmp_path, capsys, write):
     rows = [{"k": "k", "v": "v"}, {"k": "# a", "v": '1,5\n"x\ty'}, {"k": "a;b", "v": " c"}]
     getattr(mr.from_items(rows).named(k=str, v=str), write)(tmp_path / "out", executor=INLINE)
     assert mr.read_csv(tmp_path / "out").collect(INLINE) == rows
@@ -192,7 +192,7 @@ def test_any_split_gives_the_same_rows(read, tmp_path, dialect, split):
         assert [tuple(row.values()) for row in result.read()] == rows
 
 
-def test_stray_quotes_behind_the_sample_of_tsv_swallow_no_rows(read, tmp_path):
+def test_stray_quotes_beyond_the_sample_of_tsv_swallow_no_rows(read, tmp_path):
     text = "n\tt\n" + f"0\t{LONG}\n" * MANY + '1\t"So it\n2\tgoes\n3\ton."\n4\t"a ""b"""\n5\t"last\n'
     rows = read(text, "a.tsv").where(mr.col("n") > 0)
     result = rows.write_jsonl(tmp_path / "out.jsonl", single=True, split=300_000, executor=INLINE)
@@ -231,7 +231,7 @@ def _run(capfd, *words):
         ("caf\udce9,2", "--encoding cp1252", "café,2"),
     ],
 )
-def test_the_advice_for_a_fault_behind_the_sample_works(tmp_path, capfd, monkeypatch, late, advice, expected):
+def test_the_advice_for_a_fault_beyond_the_sample_works(tmp_path, capfd, monkeypatch, late, advice, expected):
     path = tmp_path / "a.csv"
     path.write_bytes(("k,v\n" + f"{LONG},1\n" * MANY + late + "\n").encode(errors="surrogateescape"))
     monkeypatch.setattr("mrcore.runtime.driver._can_rerun", lambda *arguments: False)  # as for a pipe
@@ -304,7 +304,7 @@ def test_a_schema_with_a_column_of_unseen_values_reads_back(tmp_path, capfd):
     ("text", "advice", "count"),
     [('{"a":1,"b":2}\n{"a":3,"b":4}\n', "--format jsonl", 2), ("404: Not Found", "--no-detect", 0)],
 )
-def test_what_is_no_csv_is_refused(tmp_path, capfd, text, advice, count):
+def test_input_that_is_not_csv_is_refused(tmp_path, capfd, text, advice, count):
     (path := tmp_path / "a.csv").write_text(text)
     status, _, err = _run(capfd, "aggregate", "-j", 0, "--agg", "count", path)
     assert status == 3 and advice in err and text[:6] in err

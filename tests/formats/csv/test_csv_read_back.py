@@ -55,7 +55,7 @@ TARGETS = [".csv", ".tsv", "-csv/", "-tsv/"]
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("target", TARGETS)
-def test_what_was_written_reads_back(tmp_path, target):
+def test_written_csv_round_trips(tmp_path, target):
     for seed in range(40):
         check(seed, tmp_path, target)
 
@@ -77,6 +77,6 @@ def test_counts_read_back_with_their_first_line(tmp_path, target, has_function):
 
 @pytest.mark.soak
 @pytest.mark.parametrize("target", TARGETS)
-def test_what_was_written_reads_back_for_many_seeds(tmp_path, target):
+def test_written_csv_round_trips_for_many_seeds(tmp_path, target):
     for seed in range(40, 3000):
         check(seed, tmp_path, target)

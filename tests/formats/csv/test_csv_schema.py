@@ -47,18 +47,18 @@ def types(folder, *texts: bytes, form: Csv = Csv(), stated: dict[str, str] | Non
         ("2026-01-01", "string"),
     ],
 )
-def test_the_first_type_that_all_values_have(tmp_path, values, kind):
+def test_a_column_gets_the_first_type_that_fits_all_values(tmp_path, values, kind):
     rows = [f'"{value}",z' if "," in value else f"{value.strip(chr(39))},z" for value in values.split()] or [",z"]
     assert types(tmp_path, ("a,b\n" + "\n".join(rows) + "\n").encode())["a"] == kind
 
 
-def test_all_files_decide_whatever_their_order(tmp_path):
+def test_type_inference_uses_all_files_in_any_order(tmp_path):
     texts = [b"a,b\n1,1\n", b"b,a\n2.5,x\n", b"", b"a,b\n"]
     assert types(tmp_path, *texts) == {"a": "string", "b": "float"}
     assert types(tmp_path, *reversed(texts)) == {"a": "string", "b": "float"}
 
 
-def test_what_the_user_says_counts(tmp_path):
+def test_declared_types_override_inference(tmp_path):
     text = b"zip,n\n01234,5\n"
     assert types(tmp_path, text, stated={"zip": "int", "n": "float"}) == {"zip": "int", "n": "float"}
     with pytest.raises(UsageError, match="type for unknown column: 'nn': did you mean 'n'"):
@@ -76,7 +76,7 @@ def test_only_the_first_mib_is_looked_at(tmp_path):
     assert types(tmp_path, b"a\n" + rows + b"x\n") == {"a": "int"}
 
 
-def test_files_that_do_not_belong_together(tmp_path):
+def test_mismatched_empty_or_duplicate_headers_are_refused(tmp_path):
     with pytest.raises(InputError, match=r"files have different columns: .*1.csv has a column 'c', unlike .*0.csv"):
         types(tmp_path, b"a,b\n1,2\n", b"a,c\n1,2\n")
     with pytest.raises(InputError, match="no columns: the files are empty"):
@@ -85,7 +85,7 @@ def test_files_that_do_not_belong_together(tmp_path):
         types(tmp_path, b"a,a\n1,2\n")
 
 
-def test_files_without_a_header_line(tmp_path):
+def test_files_without_a_header_use_the_given_names(tmp_path):
     assert types(tmp_path, b"1,x\n", form=Csv(names=("a", "b"))) == {"a": "int", "b": "string"}
 
 

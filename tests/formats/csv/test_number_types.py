@@ -53,5 +53,5 @@ def test_a_word_that_only_contains_version_names_no_version(name):
         ("python", ["3.11", "3.10", "3.9"]),
     ],
 )
-def test_what_a_float_would_change_stays_text(name, texts):
+def test_numbers_that_a_float_would_change_stay_text(name, texts):
     assert read(name, texts) == texts

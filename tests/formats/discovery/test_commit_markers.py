@@ -40,7 +40,7 @@ def test_folders_and_patterns_have_only_committed_files(path, capsys):
     assert sorted(mr.read_text(path).collect(HERE)) == [b"0", b"1", b"v", b"v"]
 
 
-def test_all_files_reads_them():
+def test_the_all_files_option_reads_uncommitted_files():
     assert values(mr.read_csv("t/*/*.csv", all_files=True)) == [0, 1, 2, 3, 4]
 
 
@@ -52,7 +52,7 @@ def test_a_named_file_is_read_with_a_note(capsys):
     assert f"reading files that Databricks marks as uncommitted or removed: {RUNNING}" in capsys.readouterr().err
 
 
-def test_a_stream_reads_them_with_a_note(capsys):
+def test_a_stream_reads_uncommitted_files_with_a_note(capsys):
     rows = []
     sink = mr.ForEachEpoch(lambda epoch, some: rows.extend(some))
     mr.submit([mr.read_csv("t", follow=True).submit(sink, run=False)], state="state").drain()

@@ -116,7 +116,7 @@ def test_any_split_of_utf_16_gives_the_same(pack):
 
 
 @pytest.mark.slow
-def test_utf_16_through_a_pipe(shell):
+def test_utf_16_is_decoded_from_a_pipe(shell):
     assert shell.run("top", "1", stdin_bytes=marked(TEXT)).out == "é\t2\n".encode()
     for text in ("k,v\r\n上,1\r\n", '{"k": "上", "v": 1}\n'):
         done = shell.run("aggregate", "--by", "k", "--agg", "sum:v", stdin_bytes=marked(text))
@@ -128,7 +128,7 @@ def test_utf_16_is_followed():
     assert followed(mr.read_csv(put("b", marked("k,v\r\n上,1\r\n")), follow=True)) == [{"k": "上", "v": 1}]
 
 
-def test_utf_16_that_grows_by_a_byte_at_a_time():
+def test_utf_16_is_decoded_as_it_grows_byte_by_byte():
     file = io.BytesIO()
     found = b""
     view = memoryview(bytearray(3))
@@ -210,7 +210,7 @@ def test_other_formats_are_neither_text_nor_csv(said, make):
 
 
 @pytest.mark.parametrize("text", ["PAR1,PAR2", "ORC,x", "SEQ,x", "<html>,x", "<DATE>,<TIME>", "version,x", "Obj,x"])
-def test_headers_that_begin_a_little_so_are_csv(text):
+def test_headers_that_resemble_magic_bytes_are_read_as_csv(text):
     assert format_of((put("a", f"{text}\n1,2\n".encode()),), raw=False) == "csv"
     assert mr.read_csv("a").collect(HERE) == [dict(zip(text.split(","), (1, 2), strict=True))]
 
@@ -267,7 +267,7 @@ def test_the_advice_for_other_formats_works_in_a_stream(shell):
     assert first == b"%PDF-1.7\t1\n"
 
 
-def test_a_compressed_name_on_other_bytes(shell):
+def test_content_that_contradicts_a_compressed_extension_is_noted_or_refused(shell):
     shell.write("a.jsonl.gz", b'{"a": 1}\n')
     done = shell.run("aggregate", "--agg", "sum:a", "a.jsonl.gz")
     assert (done.out, done.err.count(b"not compressed")) == (b"sum_a\n1\n", 1)
@@ -356,7 +356,7 @@ def test_a_large_window_is_read_with_the_memory_that_the_error_names(shell, pack
     assert shell.run(*verb, *advice, path, stdin_bytes=data)[1:3] == (out, b"")
 
 
-def test_a_large_window_in_a_later_frame_and_in_a_stream():
+def test_a_large_zstd_window_is_budgeted_in_later_frames_and_in_streams():
     with pytest.raises(mr.BudgetError, match=r"window of 256MiB.*zstd -dc --long=31"):
         words(put("a.zst", zstd.compress(b"a\n") + long_zstd(b"b\n")))
     changes = mr.read_text(put("b.zst", long_zstd(b"b\n")), follow=True).words().count().changes()

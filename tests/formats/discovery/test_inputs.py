@@ -34,7 +34,7 @@ def test_arguments_keep_their_order_and_are_read_once(folder):
     assert names(folder, b"b", b"a", b"b") == [b"b", b"a"]
 
 
-def test_str_bytes_and_sizes(folder, tmp_path):
+def test_a_str_path_gives_an_input_with_a_bytes_path_and_a_size(folder, tmp_path):
     put(folder, b"f", content=b"12345")
     assert [found[:2] for found in find_inputs([str(tmp_path / "f")])] == [(os.path.join(folder, b"f"), 5)]
     assert find_inputs([str(tmp_path / "f")])[0].bytes == 5
@@ -80,7 +80,7 @@ def test_a_pattern_means_the_files_it_matches_by_path_bytes(folder):
         (b"new\nline", "new\\nline"),
     ],
 )
-def test_what_is_not_there_is_named_on_one_line(folder, path, said, monkeypatch):
+def test_a_missing_input_is_named_in_a_one_line_error(folder, path, said, monkeypatch):
     put(folder, b"f")
     os.symlink(b"nowhere", os.path.join(folder, b"dangling"))
     os.symlink(b"loop", os.path.join(folder, b"loop"))
@@ -120,7 +120,7 @@ def test_a_fifo_is_a_stream_when_named_and_no_file_of_a_folder(folder):
     assert names(folder, b"") == [b"f"]
 
 
-def test_what_a_job_of_ours_wrote_beside_its_parts_is_not_input(folder):
+def test_metadata_files_beside_output_parts_are_not_input(folder):
     ours = [b"out/part-00000", b"out/_SUCCESS", b"out/_manifest.json", b"out/_work/map-00000.run"]
     put(folder, *ours, b"theirs/_manifest.json", b"theirs/_work/x")
     assert names(folder, b"out") == [b"out/part-00000"]
@@ -133,7 +133,7 @@ def test_an_empty_folder_is_no_input_and_no_error(folder):
 
 
 @pytest.mark.slow
-def test_a_folder_as_deep_as_a_path_may_be(folder):
+def test_a_folder_nested_to_the_path_length_limit_is_listed(folder):
     depth = (4000 - len(folder)) // 2
     for level in range(1, depth + 1):  # os.makedirs recurses
         os.mkdir(os.path.join(folder, b"/".join([b"d"] * level)))
@@ -207,7 +207,7 @@ def test_a_pipe_named_twice_is_read_once(tmp_path):
     assert [source.path for source in find_inputs(names)] == [os.fsencode(names[i]) for i in (0, 1)]
 
 
-def test_a_link_that_leads_to_itself_is_said_not_a_defect(tmp_path):
+def test_a_symlink_loop_is_reported_as_an_input_error(tmp_path):
     (tmp_path / "loop").symlink_to("loop")
     with pytest.raises(InputError, match="loop"):
         find_inputs([str(tmp_path)])

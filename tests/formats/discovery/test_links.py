@@ -98,7 +98,7 @@ def test_a_file_is_read_once_however_many_ways_lead_to_it(tree, arguments):
     assert found(*arguments) == ["t/f.txt"]
 
 
-def test_a_link_to_a_file_and_the_file_are_one_where_the_first_stands(tree):
+def test_a_file_and_a_link_to_it_are_read_once_at_the_first_position(tree):
     os.symlink("f.txt", "t/e.txt")
     os.symlink("../f.txt", "t/a/z.txt")
     assert found("t/*.txt") == ["t/e.txt"]

@@ -39,7 +39,7 @@ def test_a_job_looks_again_only_at_the_files_that_have_changed(tmp_path, monkeyp
     assert [os.path.basename(path) for path, _ in looks] == [b"1.csv"]
 
 
-def test_what_is_known_of_files_does_not_travel_with_their_paths(tmp_path):
+def test_cached_file_metadata_is_not_sent_with_paths(tmp_path):
     (tmp_path / "a.csv").write_text("n\n1\n")
     paths = table_paths([str(tmp_path)])
     inputs.find_inputs(paths)

@@ -138,7 +138,7 @@ def test_deleted_files_that_are_still_open_are_input_only_by_name(capsys, all_fi
     assert mr.read_text([deleted[0], "in/.mrcore-trash-0/*"], all_files=all_files).collect(HERE) == [b"v", b"2"] * 2
 
 
-def test_own_bookkeeping_is_skipped_in_silence_also_behind_a_shell(capsys):
+def test_own_bookkeeping_files_are_skipped_silently_even_after_shell_expansion(capsys):
     put({"a.csv": "v\n1\n"})
     mr.read_csv("a.csv").write_csv("out/", executor=HERE)
     for paths in ("out", "out/*", sorted(Path("out").iterdir())):
@@ -203,7 +203,7 @@ PARTITIONED = {"out/y=1/lang=en/a.csv": "v\n1\n", "out/y=1/lang=de/a.csv": "v\n2
         ("out/**/*.csv", False, "v"),
     ],
 )
-def test_which_folders_are_columns(path, how, names):
+def test_the_path_and_hive_partitioning_decide_which_folders_are_columns(path, how, names):
     put(PARTITIONED)
     whole = {"v": 1, "y": 1, "lang": "en"}
     rows = mr.read_csv(path, hive_partitioning=how).where(mr.col("v") == 1).collect(HERE)

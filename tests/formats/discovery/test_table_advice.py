@@ -22,7 +22,7 @@ def follow_advice(folder, monkeypatch, **names):
 
 
 @pytest.mark.slow
-def test_delta_lake(tmp_path, monkeypatch):
+def test_the_advice_for_delta_lake_reads_the_current_rows(tmp_path, monkeypatch):
     deltalake = pytest.importorskip("deltalake")
     deltalake.write_deltalake(tmp_path / "t", pa.table(WRITTEN), partition_by=["k"])
     deltalake.DeltaTable(tmp_path / "t").delete("v = 2")
@@ -31,7 +31,7 @@ def test_delta_lake(tmp_path, monkeypatch):
 
 @pytest.mark.slow
 @pytest.mark.filterwarnings("ignore:Iceberg scan planning")
-def test_iceberg(tmp_path, monkeypatch):
+def test_the_advice_for_iceberg_reads_the_current_rows(tmp_path, monkeypatch):
     catalogs = pytest.importorskip("pyiceberg.catalog.sql")
     catalog = catalogs.SqlCatalog("test", uri="sqlite:///:memory:", warehouse=f"file://{tmp_path}")
     catalog.create_namespace("n")

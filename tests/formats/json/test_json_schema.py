@@ -57,13 +57,13 @@ def test_values_inside_objects_have_the_names_of_their_paths(tmp_path):
     assert types(tmp_path, b'{"u.n":1,"u":{"n":"x"}}\n') == ({"u.n": "int", "u": "json"}, {})
 
 
-def test_all_files_decide_whatever_their_order(tmp_path):
+def test_type_inference_uses_all_files_in_any_order(tmp_path):
     texts = [b'{"a":1}\n', b'{"b":"x","a":2.5}', b"", b"\n\nno JSON\n[1]\n"]
     assert types(tmp_path, *texts)[0] == {"a": "float", "b": "string"}
     assert types(tmp_path, *reversed(texts))[0] == {"a": "float", "b": "string"}
 
 
-def test_what_the_user_says_counts(tmp_path):
+def test_declared_types_override_inference(tmp_path):
     stated = {"a": "float", "b": "int", "c.d": "bool"}
     assert types(tmp_path, b'\xef\xbb\xbf{"a":1}\n', stated=stated) == ({"a": "float", "b": "int"}, {"c.d": "bool"})
     with pytest.raises(UsageError, match=r"unknown type 'text': write int, .*, timestamp, binary, json, decimal"):

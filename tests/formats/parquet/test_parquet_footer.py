@@ -153,13 +153,13 @@ NOON = datetime.datetime(1969, 7, 20, 12)
         (pa.array([Decimal("-0.01"), Decimal("2.56")]), "decimal(2)", Decimal("-0.01"), Decimal("2.56")),
     ],
 )
-def test_the_range_of_a_chunk(array, kind, least, most):
+def test_the_footer_gives_the_range_of_a_column_chunk(array, kind, least, most):
     footer = footer_of(pa.table({"v": array}))
     (found,) = footer.ranges(footer.row_groups[0], [Column("v", kind)]).values()
     assert found == Range(least, most, False, True, kind == "float", isinstance(least, bytes))
 
 
-def test_row_groups_and_chunks_of_a_large_footer():
+def test_row_groups_and_chunks_are_read_from_a_large_footer():
     content = encoded(pa.table({f"c{number}": range(60) for number in range(40)}), row_group_size=2)
     source = InMemory(content)
     metadata = pq.ParquetFile(io.BytesIO(content)).metadata

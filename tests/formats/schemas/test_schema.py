@@ -29,7 +29,7 @@ def test_text_and_files_have_the_same_forms(tmp_path, text):
     assert read_schema(tmp_path / "schema", is_json=True) == read_schema(text, is_json=True) == COLUMNS
 
 
-def test_what_json_shows_is_read_back():
+def test_a_schema_printed_as_json_reads_back():
     odd = (*COLUMNS, Column("a, b\nint", "bool", path=("a, b\nint",)), Column("x.y", "json", path=("x.y",)))
     text = json.dumps({"columns": show_schema(odd)})
     assert read_schema(text, is_json=True) == odd
@@ -48,6 +48,6 @@ def test_what_json_shows_is_read_back():
         ('{"columns": 3}', UsageError, "invalid schema: schema: .*mrcore schema --json prints a valid one"),
     ],
 )
-def test_what_is_no_schema(given, kind, message):
+def test_an_invalid_schema_is_refused(given, kind, message):
     with pytest.raises(kind, match=f"^{message}"):
         read_schema(given)

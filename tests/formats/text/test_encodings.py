@@ -46,7 +46,7 @@ def test_every_encoding_of_python_is_either_read_rightly_or_refused():
 
 
 @pytest.mark.parametrize("name", ["UTF-16", "u16", "UTF-16LE", "EBCDIC-CP-BE", "IBM037", "ISO-2022-JP", "U7"])
-def test_other_names_of_them_are_refused_too_wherever_they_are_given(tmp_path, name):
+def test_aliases_of_unsupported_encodings_are_refused_everywhere(tmp_path, name):
     class Job(mr.MapReduce):
         encoding = name
 
@@ -81,7 +81,7 @@ def test_a_codec_that_a_program_registers_is_tried_too():
         ["\ufeffa\n\ufeffb\n", "\ufeff\n\ufeff\ufeffx", "a\n\ufeffb", "\ufeff\ufeff"], [None, "1", "5"], rest="slow"
     ),
 )
-def test_a_byte_order_mark_is_one_at_the_begin_of_a_file_alone(tmp_path, text, split):
+def test_a_byte_order_mark_is_recognized_only_at_the_start_of_a_file(tmp_path, text, split):
     for name in ("one", "two"):
         (tmp_path / name).write_text(text, encoding="utf-8")
     wanted = text.encode().decode("utf-8-sig").removesuffix("\n").split("\n") * 2

@@ -64,14 +64,14 @@ def numbers(start: int, stop: int) -> bytes:
 
 
 @each("precision", PRECISIONS)
-def test_registers_of_each_precision(level: str, precision: int) -> None:
+def test_registers_match_the_reference_at_each_precision(level: str, precision: int) -> None:
     for n in (0, 1, 2, 1000, 20_000):
         check(numbers(0, n), precision)
 
 
 @each_lower
 @each_tokenizer
-def test_tokens_of_every_length(level: str, tokenizer: str, lower: bool) -> None:
+def test_registers_match_the_reference_for_every_token_length(level: str, tokenizer: str, lower: bool) -> None:
     head = b"kEy9_Z" * 60
     tokens = [token for length in range(1, 260) for token in (head[:length], head[:length].swapcase())]
     for separator in (b" ", b"\r\n\t "):
@@ -81,7 +81,7 @@ def test_tokens_of_every_length(level: str, tokenizer: str, lower: bool) -> None
 
 
 @each_tokenizer
-def test_no_text_and_no_tokens(level: str, tokenizer: str) -> None:
+def test_text_without_tokens_leaves_the_registers_empty(level: str, tokenizer: str) -> None:
     for data in (b"", b" ", b"\n" * (2 * BLOCK + 1), b" \t\r\n\v\f"):
         check(data, 5, tokenizer)
         assert (fed(data, 5, tokenizer).registers == bytes(32)) == (tokenizer != "lines" or not data)  # empty lines are
@@ -89,7 +89,9 @@ def test_no_text_and_no_tokens(level: str, tokenizer: str) -> None:
 
 @each_lower
 @each_tokenizer
-def test_every_byte_value_at_every_position_of_a_token(level: str, tokenizer: str, lower: bool) -> None:
+def test_registers_match_the_reference_for_every_byte_at_every_position(
+    level: str, tokenizer: str, lower: bool
+) -> None:
     """Only A-Z fold: 0xC1 is not A, and neither 0x40 nor 0x5B is a letter."""
     for length in (1, 7, 16, 20):
         data = b" ".join(
@@ -102,7 +104,9 @@ def test_every_byte_value_at_every_position_of_a_token(level: str, tokenizer: st
 @each_lower
 @each_tokenizer
 @each("off", [-65, -64, -17, -2, -1, 0, 1, 63, 64])
-def test_tokens_around_the_border_of_blocks(level: str, tokenizer: str, lower: bool, off: int) -> None:
+def test_registers_match_the_reference_for_tokens_at_block_boundaries(
+    level: str, tokenizer: str, lower: bool, off: int
+) -> None:
     for length in (1, 2, 17, 64, BLOCK - 1, BLOCK, BLOCK + 1, 2 * BLOCK):
         for after in (b"", b" ", b" B", b" next " * 20):
             check(b" " * (BLOCK + off) + b"Q" * length + after, 10, tokenizer, lower)
@@ -112,7 +116,7 @@ def test_tokens_around_the_border_of_blocks(level: str, tokenizer: str, lower: b
 @pytest.mark.slow
 @each_lower
 @each("length", [BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK, 65_536, 200_000, STEP + 1, 2 * STEP + 5])
-def test_tokens_longer_than_blocks_and_steps(level: str, length: int, lower: bool) -> None:
+def test_registers_match_the_reference_for_very_long_tokens(level: str, length: int, lower: bool) -> None:
     long = (b"Long" * (length // 4 + 1))[:length]
     texts = [[long], [b"a", long, long.swapcase(), b"B"], [long, long[:-1] + b"!", long[:-1], long + b"x"]]
     for tokens in texts if length < STEP else [[b"a", long, b"B"]]:
@@ -383,7 +387,7 @@ def test_the_estimate_of_any_registers_is_that_of_the_reference(precision: int, 
 
 
 @each("precision", PRECISIONS)
-def test_estimates_at_both_ends(precision: int) -> None:
+def test_estimates_are_correct_for_one_key_and_for_full_registers(precision: int) -> None:
     """One key: as linear counting, m ln(m / (m - 1)). All registers full but one: above 2**60. All full: infinite."""
     m = 2**precision
     most = 64 - precision + 1

@@ -64,7 +64,7 @@ def test_a_workspace_takes_files_beyond_its_memory_and_reuses_what_is_freed():
     assert (workspace.peak, sizes, len(again)) == (80_000, [80_000], 2)
 
 
-def test_a_reader_puts_arrays_behind_the_columns_that_it_carries():
+def test_a_reader_puts_arrays_after_the_columns_that_it_carries():
     batch = next(batches_of([{"a": 1, "b": "x"}, {"a": 2, "b": None}], {"a": "int", "b": "string"}).batches)
     array = filled(workspace_of(), [{"v": value} for value in (0.5, None, 2.5)], "float")
     assert ArrayReader([array], batch.types, [1]).read(1, 2, batch).dicts(("b", "v")) == [
@@ -74,7 +74,7 @@ def test_a_reader_puts_arrays_behind_the_columns_that_it_carries():
 
 
 @each("count", [0, 1, 1024, 1025])
-def test_row_numbers_go_on_from_batch_to_batch(count):
+def test_row_numbers_continue_from_batch_to_batch(count):
     rows = draw_rows(random.Random(count), {"v": "string"}, count)
     numbers = RowNumbers(["string"], 7)
     batches = batches_of(rows, {"v": "string"}).batches

@@ -25,7 +25,7 @@ def functions_of(kind, prefix):
 
 @pytest.mark.parametrize("kind", VALUES)
 @each(("count", "null_share"), [(0, 0), (1, 0), (2, 1), (65, 0), (300, 0.3)])
-def test_functions_of_rows(kind, count, null_share):
+def test_window_functions_over_rows_match_the_reference(kind, count, null_share):
     rng = random.Random(count)
     types = {"k": "decimal(2)", "v": kind}
     functions = []
@@ -43,7 +43,7 @@ def test_functions_of_rows(kind, count, null_share):
 
 @pytest.mark.parametrize("kind", VALUES)
 @each("closed", ["right", "left", "both", "none"])
-def test_frames_of_time(kind, closed):
+def test_rolling_time_frames_match_the_reference(kind, closed):
     rng = random.Random(closed)
     types = {"v": kind, "t": "int", "start": "int"}
     rows = draw_rows(rng, types, 90)

@@ -29,7 +29,7 @@ def test_rows_are_numbered_as_a_stable_sort_does(partition_by, count):
         check_row_numbers(rows, partition_by, [SortKey(name, rng.random() < 0.5, rng.random() < 0.5) for name in names])
 
 
-def test_many_different_keys_and_values():
+def test_row_numbers_are_correct_for_many_distinct_keys_and_values():
     rng = random.Random(1)
     rows = [
         {"i": rng.randrange(-(2**63), 2**63) >> rng.randrange(64), "f": rng.gauss(0, 1), "s": f"key {rng.random():.4}"}

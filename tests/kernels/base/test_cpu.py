@@ -49,7 +49,10 @@ def test_forced_nests_and_ends_with_an_exception() -> None:
 
 def test_level_that_the_machine_lacks_is_refused_by_name() -> None:
     before = cpu.active()
-    with pytest.raises(ValueError, match="'avx1024' is not available on this machine: use one of scalar"), cpu.forced("avx1024"):
+    with (
+        pytest.raises(ValueError, match="'avx1024' is not available on this machine: use one of scalar"),
+        cpu.forced("avx1024"),
+    ):
         pytest.fail("the body of a refused level ran")
     assert cpu.active() == before
 

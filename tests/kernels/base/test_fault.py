@@ -179,7 +179,7 @@ def run(scenario: str) -> subprocess.CompletedProcess[str]:
         signal_that_was_ignored_is_ignored,
     ],
 )
-def test_process_goes_on_where(scenario) -> None:
+def test_the_process_survives_a_handled_or_ignored_sigbus(scenario) -> None:
     process = run(scenario.__name__)
     assert (process.stderr, process.returncode) == ("", 0)
 
@@ -195,7 +195,7 @@ def test_process_goes_on_where(scenario) -> None:
         signal_that_was_sent_ends_the_process,
     ],
 )
-def test_process_ends_by_sigbus_where(scenario) -> None:
+def test_an_unhandled_sigbus_ends_the_process(scenario) -> None:
     process = run(scenario.__name__)
     assert process.stdout == "touching\n"
     assert process.returncode == -signal.SIGBUS

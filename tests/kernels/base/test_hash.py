@@ -36,13 +36,13 @@ def test_large_inputs_equal_the_xxhash_package(length, seed):
 
 # Stripes are 64 bytes, blocks 1024, and the GIL is released from 8192 bytes on.
 @each("border", [3072, 4096, 8192, 16384, 65536])
-def test_lengths_around_a_block_and_around_the_release_of_the_gil(border):
+def test_hashes_match_xxhash_around_block_and_gil_release_thresholds(border):
     lengths = [border + offset for offset in (-65, -64, -63, -1, 0, 1, 63, 64, 65)]
     assert [n for n in lengths for seed in SEEDS if not same(BYTES[:n], seed)] == []
 
 
 @each("byte", [0x00, 0x7F, 0x80, 0xFF])
-def test_runs_of_one_byte_which_carry_or_cancel_in_the_products(byte):
+def test_hashes_match_xxhash_for_runs_of_one_byte(byte):
     assert [n for n in range(600) if not same(bytes([byte]) * n)] == []
 
 
@@ -70,7 +70,7 @@ def test_an_unaligned_view_hashes_as_its_copy(start, length, seed):
         (b"abc", 0, 0x78AF5F94892F3950),
     ],
 )
-def test_known_answers_that_no_package_can_change(data, seed, expected):
+def test_hashes_match_fixed_test_vectors(data, seed, expected):
     assert xxh3_64(data, seed) == expected
 
 
@@ -125,7 +125,7 @@ def test_threads_hash_large_buffers_at_once():
 
 
 @each("data", ["text", None, 5, ["a"]])
-def test_what_is_not_bytes_like_is_refused(data):
+def test_an_object_that_is_not_bytes_like_is_refused(data):
     with pytest.raises(TypeError):
         xxh3_64(data)
     with pytest.raises(TypeError):
@@ -183,7 +183,7 @@ def mixed(word):
 
 
 @given(salt=uint64s, place=uint64s, number=uint64s)
-def test_what_is_drawn_follows_from_the_numbers_alone(salt, place, number):
+def test_a_draw_depends_only_on_its_arguments(salt, place, number):
     word = mixed((mixed((salt + place * 0x9E3779B97F4A7C15) % 2**64) + number * 0x9E3779B97F4A7C15) % 2**64)
     assert draw(salt, place, number) == (word >> 11) / 2**53 < 1
 

@@ -117,7 +117,7 @@ def test_email_addresses_are_replaced(text, wanted):
         "ssh://git@host.example/a",
     ],
 )
-def test_what_is_no_email_address_stays(text):
+def test_text_that_is_not_an_email_address_is_not_masked(text):
     assert masked(text, True) == text
 
 
@@ -149,11 +149,11 @@ def test_public_addresses_are_replaced_in_their_usual_surroundings():
         "255.255.255.0",
     ],
 )
-def test_what_is_no_public_address_stays(text):
+def test_text_that_is_not_a_public_ip_address_is_not_masked(text):
     assert masked(text, False) == text
 
 
-def test_the_borders_of_all_special_ranges():
+def test_masking_is_correct_at_the_boundaries_of_special_ip_ranges():
     networks = [f"{first}.{second}.0" for first in range(256) for second in (0, 255)]
     for first in 100, 169, 172, 192, 198, 203:
         networks += [f"{first}.{second}.{third}" for second in range(256) for third in (0, 255)]

@@ -32,7 +32,7 @@ def test_examples_are_found_across_the_ends_of_pieces(level):
         assert found(data, [gap + example[1:] for gap in gaps for example in EXAMPLES[:2]]) == []
 
 
-def test_a_damaged_index():
+def test_a_damaged_index_is_refused_or_read_safely():
     chance = random.Random(1)
     refused = 0
     for _ in range(300):

@@ -58,5 +58,5 @@ def test_long_texts_are_checked_for_utf8(level):
     ],
     ids=range(5),
 )
-def test_fields(line, name, text):
+def test_the_text_field_is_parsed_from_a_json_line(line, name, text):
     assert parsed(line, name) == text

@@ -51,14 +51,14 @@ def check(texts, line_rules, punctuation):
 
 
 @pytest.mark.parametrize("punctuation", [False, True])
-def test_statistics_and_new_texts(punctuation):
+def test_statistics_and_rewritten_texts_match_the_reference(punctuation):
     rng = random.Random(punctuation)
     for line_rules in LINE_RULES:
         check([reference.random_text(rng) for _ in range(60)], line_rules, punctuation)
 
 
 @pytest.mark.parametrize("punctuation", [False, True])
-def test_any_place_in_a_lane_and_any_cut_between_texts(punctuation):
+def test_statistics_are_correct_at_any_lane_offset_and_text_boundary(punctuation):
     text = "it\u2019s a.b\u3000—— 𐐀.... \r\n\u2003• x…\u2028--7 lorem ipsum"
     check(["a" * shift + text for shift in range(130)], KEEP, punctuation)
     check([part for cut in range(len(text)) for part in (text[:cut], text[cut:])], KEEP, punctuation)

@@ -88,7 +88,7 @@ def test_floats_are_the_nearest_ones():
     assert computed(Call("to_float", (A,)), values) == expected(lambda value: float(Fraction(value)), values)
 
 
-def test_texts_and_ints():
+def test_wide_decimals_convert_to_text_and_ints():
     values = numbers(300, 18, 36)
     assert computed(Call("to_text", (A,)), values) == expected("{:f}".format, values)
     assert computed(Call("to_int", (A,)), values) == expected(int, values)

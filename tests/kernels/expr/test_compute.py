@@ -105,7 +105,7 @@ def same(a: Any, b: Any) -> bool:
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", EDGES)
 @given(st.data())
-def test_both_compute_the_same(kind, data):
+def test_native_code_and_python_agree_on_random_expressions(kind, data):
     expression = data.draw(expressions(kind))
     rows = data.draw(ROWS)
     compute = function_of(typed(expression, TYPES), dict.get)
@@ -152,7 +152,7 @@ def test_steps_leave_rows_out_and_rename(condition, whole, text, later, rows):
 @pytest.mark.parametrize("text", ["", "a", "a, b", ", ", "a, b, ", "a,, b", "é, 日, é"])
 @pytest.mark.parametrize("number", [*range(-4, 5), TOP, -TOP - 1])
 @pytest.mark.parametrize("delimiter", [", ", ",", "", "é"])
-def test_parts_of_a_text(text, number, delimiter):
+def test_split_part_agrees_with_python(text, number, delimiter):
     parts = text.split(delimiter) if delimiter else [text]
     wanted = dict(enumerate(parts, 1)) | dict(enumerate(parts, -len(parts)))
     expression = Call("split_part", (Col("s"), Lit(delimiter), Lit(number)))
@@ -172,7 +172,7 @@ def test_floats_are_rounded_as_python_does(values, places):
         assert same(found, round(value, places))
 
 
-def test_text_that_needs_more_room_than_the_batch_before():
+def test_text_buffers_grow_between_batches():
     long = Call("replace", (Call("upper", (Col("s"),)), Lit("Ɐ"), Call("to_text", (Col("i"),))))
     program = RowProgram(COLUMNS, (Select((("x", long), ("y", Call("lower", (Col("s"),))))),))
     for size in (1, 200, 3, 9000):
@@ -180,7 +180,7 @@ def test_text_that_needs_more_room_than_the_batch_before():
         assert (found.values(0), found.values(1)) == (["123456B" * size], ["ɐb" * size])
 
 
-def test_whole_batches_one_after_the_other():
+def test_a_program_handles_consecutive_full_batches():
     third = Call("equal", (Call("remainder", (Col("i"), Lit(3))), Lit(0)))
     steps = (Where(third), Select((("x", Col("i")), ("y", Lit(1)))))
     program = RowProgram(COLUMNS, steps)
@@ -211,7 +211,7 @@ def test_types_that_do_not_fit_are_refused(expression, said):
         type_of(expression, TYPES)
 
 
-def test_nonsense_is_refused():
+def test_invalid_programs_are_refused():
     with pytest.raises(IndexError):
         Computer(["int"], 1, [], [("add int", 1, 0, 0, 0)], [0])
     with pytest.raises(KeyError):

@@ -112,7 +112,7 @@ def test_large_conditions_prune(condition, is_wanted):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("seed", range(3))
-def test_random_programs_that_share_results_and_registers(seed):
+def test_random_programs_with_shared_results_and_registers_are_correct(seed):
     dice = random.Random(seed)
     values = [*range(-5, 9), None]
     made = [(x, values)]

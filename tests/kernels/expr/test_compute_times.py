@@ -128,7 +128,7 @@ def batch(rows: list[dict[str, Any]]) -> Columns:
     ],
     ids=repr,
 )
-def test_both_compute_the_same(expression):
+def test_native_code_and_python_agree_on_time_expressions(expression):
     made = expression_of(expression).made
     function = function_of(typed(made, TYPES), dict.get)
     kind = type_of(made, TYPES)
@@ -164,6 +164,6 @@ def test_both_compute_the_same(expression):
         (lambda: d + e, "not defined for date"),
     ],
 )
-def test_what_makes_no_sense(make, said):
+def test_invalid_time_expressions_are_refused(make, said):
     with pytest.raises(UsageError, match=said):
         type_of(make().made, TYPES)

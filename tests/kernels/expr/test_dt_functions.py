@@ -99,7 +99,7 @@ OF_TIMES = {
 
 
 @pytest.mark.parametrize("name", OF_TIMES)
-def test_timestamps(name):
+def test_timestamp_functions_match_the_reference(name):
     expression, reference = OF_TIMES[name]
     check(expression, "timestamp", times(1100), reference)
 
@@ -122,7 +122,7 @@ def test_totals_drop_their_fraction_towards_zero():
 
 
 @pytest.mark.parametrize("name", ["Europe/Berlin", "America/Sao_Paulo", "Australia/Lord_Howe", "Pacific/Apia"])
-def test_zones(name):
+def test_time_zone_conversions_match_zoneinfo(name):
     zone = zoneinfo.ZoneInfo(name)
     starts = datetime(2011, 3, 26), datetime(2011, 4, 2), datetime(2011, 10, 15), datetime(2011, 10, 29)
     values = [one + timedelta(minutes=30 * n) for one in (*starts, datetime(2011, 12, 29)) for n in range(120)]

@@ -35,7 +35,7 @@ def check(rows: list[dict[str, Any]], types: dict[str, str], step: Explode) -> l
 
 @pytest.mark.parametrize("options", [(False, True), (True, False)])
 @pytest.mark.parametrize("kind", CALLS)
-def test_one_column_and_two(kind: str, options: tuple[bool, bool]) -> None:
+def test_explode_works_on_one_or_two_columns(kind: str, options: tuple[bool, bool]) -> None:
     rows = [*rows_with_lists(kind, 200), {"v": VALUES[kind][:2] * BATCH, "i": 1, "x": None}]
     types = {"v": "json", "i": "int", "x": kind}
     assert BATCH in check(rows, types, Explode((Column("v", kind),), *options))
@@ -61,7 +61,7 @@ def test_batches_that_repeat_long_strings_are_short() -> None:
     ],
     ids=range(6),
 )
-def test_faults(v: Any, w: Any, said: str) -> None:
+def test_both_tiers_raise_the_same_explode_errors(v: Any, w: Any, said: str) -> None:
     row = {"v": v, "w": w}
     step = Explode((Column("v", "int"), Column("w", "int")))
     with pytest.raises(OverflowError, match=said):

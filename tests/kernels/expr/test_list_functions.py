@@ -60,14 +60,14 @@ def check(expression: Expression, types: dict[str, str], rows: list[dict[str, An
 
 
 @pytest.mark.parametrize("kind", CALLS)
-def test_methods_of_lists(kind: str) -> None:
+def test_both_tiers_agree_on_list_methods(kind: str) -> None:
     rows = rows_with_lists(kind, 150, ODD_FLOATS if kind == "float" else [])
     types = {"v": "json", "i": "int", "x": kind}
     for call in CALLS[kind]:
         check(of_elements(method(mr, "list", call), kind), types, rows)
 
 
-def test_splits() -> None:
+def test_both_tiers_agree_on_string_splits() -> None:
     rows = rows_with_texts(150)
     types = {"v": "string", "i": "int", "x": "string"}
     for call in SPLITS:
@@ -76,7 +76,7 @@ def test_splits() -> None:
         assert ("list.split'" in repr(typed(expression, types))) == (".list" not in call)  # else no list is built
 
 
-def test_elements_of_any_type() -> None:
+def test_list_methods_accept_elements_of_mixed_types() -> None:
     values = [1, 1.0, True, "1", None, [1, [2]], {"a": "}", "b": {"a": 2}}, {"é": 1.5}, {}, TOP, TOP + 1, "x"]
     rng = random.Random(1)
     types = {"v": "json", "f": "float"}
@@ -109,7 +109,9 @@ def test_elements_of_any_type() -> None:
         (["a b"], mr.col("v").list[0].str.split(" ").list[2], "string", 'index 2 is out of bounds: ."a","b".'),
     ],
 )
-def test_conversions_and_faults(values: Any, expression: mr.Expr, kind: str, expected: Any) -> None:
+def test_both_tiers_agree_on_element_conversions_and_their_errors(
+    values: Any, expression: mr.Expr, kind: str, expected: Any
+) -> None:
     rows = [{"v": values}]
     types = {"v": "json"}
     made = of_elements(expression, kind)

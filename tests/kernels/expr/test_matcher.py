@@ -44,7 +44,7 @@ def test_accepted_patterns_mean_what_they_do_in_re(monkeypatch: pytest.MonkeyPat
 
 
 @pytest.mark.parametrize("level", cpu.available())
-def test_texts_of_several_vectors(level: str) -> None:
+def test_texts_spanning_several_vectors_match_as_in_re(level: str) -> None:
     rng = random.Random(6)
     patterns = [r"(\w+) (\d+)", r'"([^"]*)"', r"\b(b\S*)$", r"^(\S+) (.*?)1 ", r"(é+|K)\s", r"a b(\w*)", "([\0~\x7f]+)"]
     texts = ["".join(random_texts(rng, rng.randrange(30))) + rng.choice("\0~\x7f") for _ in range(150)]
@@ -82,7 +82,7 @@ def test_texts_of_several_vectors(level: str) -> None:
         r"(?a)\bb",
     ],
 )
-def test_rare_spellings(pattern: str) -> None:
+def test_rare_regex_syntax_matches_as_in_re(pattern: str) -> None:
     matcher = matcher_of(pattern, [0], is_python=True)
     for text in ("aaab", "a{ 1}a{}a{1,2", "a bb #a", "]]1\b", "a\n", "a}-é\U0001f600", "éb"):
         assert matcher.spans(text.encode()) == spans_by_re(re.compile(pattern), text, [0])
@@ -128,7 +128,7 @@ def test_a_shape_is_matched_once(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(asked) == 1
 
 
-def test_more_shapes_than_the_cache_holds() -> None:
+def test_matching_is_correct_when_the_shape_cache_overflows() -> None:
     rng = random.Random(1)
     text = " ".join([f"{rng.getrandbits(60):060b}" for _ in range(25_000)])
     expected = [[slice(*found.span())] for found in re.finditer("0{12}1", text)]
@@ -138,7 +138,9 @@ def test_more_shapes_than_the_cache_holds() -> None:
 
 @pytest.mark.parametrize("library", ["RE2", "re", "backtracking"])
 @pytest.mark.parametrize("edge", ["", r"\b"])
-def test_more_classes_than_ascii_has_symbols(monkeypatch: pytest.MonkeyPatch, library: str, edge: str) -> None:
+def test_a_pattern_may_have_more_classes_than_ascii_has_symbols(
+    monkeypatch: pytest.MonkeyPatch, library: str, edge: str
+) -> None:
     use_library(monkeypatch, library)
     words = [chr(0x400 + at // 2) * 2 if at % 2 else chr(0x5000 + at) for at in range(260)]
     pattern = f"{edge}(?:{'|'.join(words)}){edge}"
@@ -147,11 +149,11 @@ def test_more_classes_than_ascii_has_symbols(monkeypatch: pytest.MonkeyPatch, li
     assert [data[span].decode() for (span,) in matcher_of(pattern, [0], -1).spans(data)] == re.findall(pattern, text)
 
 
-def test_a_pattern_beyond_the_limits_of_re2() -> None:
+def test_a_pattern_beyond_the_limits_of_re2_still_matches() -> None:
     assert matcher_of("(?:ab){1500}", [0]).spans(b"b" + b"ab" * 1600) == [[slice(1, 3001)]]
 
 
-def test_all_matches_of_a_pattern_beyond_the_limits_of_re2() -> None:
+def test_a_pattern_beyond_the_limits_of_re2_finds_all_matches() -> None:
     for groups in ([0], [0, 1]):
         assert len(matcher_of("(ab){1500}", groups, -1).spans(b"ab" * 3100)) == 2
 

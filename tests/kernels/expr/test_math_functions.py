@@ -62,14 +62,14 @@ def table(*kinds):
 
 @pytest.mark.parametrize("kind", NUMBERS)
 @pytest.mark.parametrize("name", OF_ONE)
-def test_functions_of_a_number(name, kind):
+def test_both_tiers_agree_on_unary_math_functions(name, kind):
     types, rows = table(kind)
     untyped = function_of(call(f"math.{name}", a), dict.get)  # as on rows that a function has made
     assert repr(both(call(f"math.{name}", a), types, rows)) == repr(list(map(untyped, rows)))
 
 
 @pytest.mark.parametrize("name", ["log", "pow"])
-def test_functions_of_two_floats(name):
+def test_both_tiers_agree_on_binary_float_functions(name):
     found = both(call(f"math.{name}", a, b), *table("float", "float"))
     for at, second in enumerate(EDGES["float"]):  # a constant has loops of its own
         assert repr(both(call(f"math.{name}", a, second), *table("float"))) == repr(found[at :: len(EDGES["float"])])
@@ -89,7 +89,7 @@ def test_powers_of_ints_are_exact_or_fail():
 
 
 @pytest.mark.parametrize("kind", EDGES)
-def test_bounds(kind):
+def test_both_tiers_agree_on_clip_least_and_greatest(kind):
     both(call("math.clip", a, b, c), *table(kind, kind, kind))
     types, rows = table(kind, kind)
     present = [[one for one in row.values() if one is not None and one == one] for row in rows]

@@ -86,7 +86,7 @@ def test_random_patterns_give_the_tokens_of_re(count):
 
 
 @pytest.mark.parametrize("pattern", [r"\w+", r"\b\w\w+\b", r"\S+"])
-def test_each_odd_character_at_each_place_around_the_end_of_a_lane(pattern):
+def test_unusual_characters_are_tokenized_correctly_at_lane_boundaries(pattern):
     texts = [b"A" * size + piece + tail for size in (0, *range(56, 66)) for piece in PIECES for tail in (b"", b"b c")]
     check(re.compile(pattern), FOLD_DOTTED_I, True, texts)
 
@@ -94,7 +94,7 @@ def test_each_odd_character_at_each_place_around_the_end_of_a_lane(pattern):
 @pytest.mark.parametrize(
     "pattern", ["|a", "a*?", "(a??)b?", r"\b|\w", "(?:(a)b|a)+", "(?i)\U00010400|x", "\xe9+", "\xe9", "ab"]
 )
-def test_literals_empty_matches_and_quirks_of_re(pattern):
+def test_literals_empty_matches_and_quirks_give_the_tokens_of_re(pattern):
     for compiled in re.compile(pattern), re.compile(pattern.encode()):
         check(compiled, False, False, ["aab aba \xe9\xe9 \U00010400\U00010428".encode()])
 

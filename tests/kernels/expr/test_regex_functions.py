@@ -58,7 +58,7 @@ def test_batches_give_what_single_values_do(monkeypatch: pytest.MonkeyPatch) -> 
         check(pattern, [*random_texts(rng, 30), None])
 
 
-def test_results_larger_than_the_first_room() -> None:
+def test_regex_results_may_exceed_the_initial_buffer() -> None:
     check(r'(\d)"', ['1"\\' * 40_000, None, *['2"é'] * 1100])
 
 

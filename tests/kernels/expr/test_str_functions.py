@@ -71,7 +71,7 @@ def test_each_letter_has_the_cases_that_python_knows():
         assert change_letters(name, text) == method(text)
 
 
-def test_a_word_begins_behind_whatever_is_not_alphabetic():
+def test_a_word_begins_after_any_non_alphabetic_character():
     assert change_letters("to_titlecase", "it's a_b 1a 日a ßa ǆa ΟΔΟΣ") == "It'S A_B 1A 日a Ssa ǅa Οδος"
 
 
@@ -88,7 +88,7 @@ def test_white_space_is_that_of_unicode():
 
 
 @pytest.mark.parametrize("base", [2, 10, 16, 36])
-def test_integers(base):
+def test_both_tiers_parse_integers_alike_in_each_base(base):
     digits = ["1234567890123456789"[:size] for size in range(20)]
     spoiled = [one[:at] + other + one[at + 1 :] for one in digits for at in range(len(one)) for other in ":/_ é"]
     texts = [*digits, *spoiled, "fF", "zZ", "0x1", "@", "0" * 70 + "1", "1" * 63, "1" * 64, str(1 << 63), "٣"]
@@ -109,13 +109,13 @@ def test_any_of_several_texts_is_found(folds):
         both(call("str.contains_any", s, json.dumps(patterns), folds), {"s": "string"}, rows)
 
 
-def test_truth_values():
+def test_to_bool_parses_booleans_and_refuses_other_text():
     rows = [{"s": one} for one in ("true", "FALSE", None, "1")]
     assert both(call("str.to_bool", s), {"s": "string"}, rows) == [True, False, None, True]
     with pytest.raises(OverflowError, match=r"^s: 'NA' is neither true nor false"):
         native(call("str.to_bool", s), {"s": "string"}, [*rows, {"s": "NA"}])
 
 
-def test_text_that_needs_more_room_than_the_batch_before():
+def test_text_buffers_grow_between_batches():
     rows = [{"s": "a"}] * 1024 + [{"s": "ΐ" * 500}] * 200
     assert both(call("str.to_uppercase", call("str.concat", s, s)), {"s": "string"}, rows)[-1] == "ΐ".upper() * 1000

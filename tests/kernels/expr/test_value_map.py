@@ -65,7 +65,7 @@ def test_a_chain_of_when_is_looked_up(key_type, value_type):
     check({"k": key_type, "v": value_type}, rows, steps, lookups=int(key_type != "float"))
 
 
-def test_replace_with_a_null_key_a_shared_link_and_a_filter():
+def test_replace_handles_a_null_key_a_shared_subexpression_and_a_filter():
     inner = col("k").replace({number: -number for number in range(10)})
     outer = inner.replace({None: 7, **{-number: number + 100 for number in range(8)}})
     rows = [(None if number % 7 == 0 else number % 15,) for number in range(100)]

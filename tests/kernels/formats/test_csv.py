@@ -104,12 +104,12 @@ def test_typed_columns_are_those_of_the_reference(rows, types):
 
 
 @pytest.mark.parametrize("size", [0, 1, 63, 64, 65, SCAN - 1, SCAN, SCAN + 1, 3 * SCAN])
-def test_a_row_of_any_length_and_rows_behind_it(size):
+def test_a_row_of_any_length_and_the_rows_after_it_are_read(size):
     text = b'"%s",1\n' % (b"a," * (size // 2) + b"b" * (size % 2)) + b"x,2\n" * 3
     assert read(text, ("string", "int")) == ([(text[1 : size + 1].decode(), 1), *[("x", 2)] * 3], "")
 
 
-def test_more_rows_than_a_batch_and_fields_than_a_scan():
+def test_input_may_have_more_rows_than_a_batch_and_more_fields_than_a_scan():
     rows = 3 * BATCH + 1
     assert read(b"1,2\n" * rows, ("int", "int")) == ([(1, 2)] * rows, "")
     wide = SCAN + 100
@@ -154,7 +154,7 @@ def test_faults_name_row_byte_and_column(text, fault, at, column):
     ("kind", "plain", "padded"),
     [("int", b"0", b"007"), ("int", b"-10", b"-07"), ("float", b"0.5", b"00.5"), ("float", b"-0.25", b"-01.5")],
 )
-def test_zeros_in_front_are_found_behind_many_plain_numbers(kind, plain, padded):
+def test_leading_zeros_are_detected_after_many_plain_numbers(kind, plain, padded):
     columns = Columns((kind,))
     text = (plain + b"\r\n") * 40 + padded + b"\r\n"
     reader = CsvReader(columns, 1, (0,), (True,))
@@ -172,7 +172,7 @@ def test_a_byte_that_is_not_utf_8_is_found_at_any_place_of_a_short_text():
         assert (reader.read(len(text), len(text), True), reader.fault, reader.fault_at) == (0, "not utf-8", at)
 
 
-def test_strings_behind_plain_rows_are_checked_and_unquoted():
+def test_strings_after_plain_rows_are_checked_and_unquoted():
     plain = b"plain,1\n" * 3
     for at, behind in [(before, more) for before in range(35) for more in range(20)]:
         front = b"a" * at
@@ -190,7 +190,7 @@ def test_separators_of_any_density_are_found_on_every_cpu_level(level):
         assert read("".join(f"{a or ''},{b or ''}\n" for a, b in rows).encode(), ("string", "string")) == (rows, "")
 
 
-def test_rows_behind_a_faulty_one_can_be_read():
+def test_rows_after_a_faulty_one_can_be_read():
     text = b'1,a\nx,"b\nc"\n3,c\n'
     columns = Columns(("int", "string"))
     reader = CsvReader(columns, 2, (0, 1))
@@ -212,7 +212,7 @@ def test_only_rows_that_begin_before_the_stop_are_read():
     assert (reader.read(len(text), 3, True), reader.fault) == (0, "")
 
 
-def test_dialects_and_nulls():
+def test_the_reader_honours_delimiter_quote_and_null_options():
     assert read(b"1;2\n", ("int", "int"), delimiter=b";") == ([(1, 2)], "")
     assert read(b"'a,b',2\n", ("string", "int"), quote=b"'") == ([("a,b", 2)], "")
     assert read(b'"a,2\n', ("string", "int"), quote=b"") == ([('"a', 2)], "")
@@ -317,7 +317,7 @@ def test_quotes_count_in_complete_rows_and_not_in_comments():
     assert read(b'#a,5" disk\n', ("binary", "binary"), comment=b"#", keeps_rows=True)[1] == "bare quote"
 
 
-def test_times_that_come_again():
+def test_repeated_dates_and_nulls_between_them_are_read_correctly():
     """A time with the text of the one before is not read again, and a null between them is none."""
     first = datetime.date(2026, 3, 2)
     second = datetime.date(2026, 3, 3)

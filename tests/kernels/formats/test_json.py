@@ -140,7 +140,7 @@ BAD += ["inf", "9007199254740993"]
     st.sampled_from(["\n", "\r\n"]),
     st.sampled_from([0, 130]),
 )
-def test_lines_that_are_like_the_one_before(data, types, keys, blank, end, window):
+def test_the_fast_path_for_similar_lines_detects_changed_and_bad_values(data, types, keys, blank, end, window):
     """Most need no marks. A line of which a value is another one, or faulty, must be found all the same."""
     kinds = dict(zip("abcd", types, strict=True))  # of strings that are no column, nobody checks the characters
     values = st.tuples(*[st.sampled_from(9 * GOOD[kinds[k]] + BAD if k in kinds else GOOD["string"]) for k in keys])
@@ -155,17 +155,17 @@ def test_lines_that_are_like_the_one_before(data, types, keys, blank, end, windo
 
 
 @pytest.mark.parametrize("size", [0, 1, 63, 64, 65, SCAN - 1, SCAN, SCAN + 1, 3 * SCAN])
-def test_a_line_of_any_length_and_lines_behind_it(size):
+def test_a_line_of_any_length_and_the_lines_after_it_are_read(size):
     text = b'{"a":"%s","b":1}\n' % (b"{," * (size // 2) + b"b" * (size % 2)) + b'{"b":2}\n' * 3
     assert read(text, ("int",), [("b",)]) == ([(1,), *[(2,)] * 3], "")
 
 
-def test_a_line_with_more_marks_than_there_is_room_for_at_first():
+def test_a_line_may_exceed_the_initial_buffer_of_structural_marks():
     text = json.dumps({"a": [[1, 2, {}]] * SCAN, "b": 1}).encode()
     assert read(text, ("int",), [("b",)]) == ([(1,)], "")
 
 
-def test_more_rows_than_a_batch_and_keys_than_are_remembered():
+def test_input_may_have_more_rows_than_a_batch_and_more_keys_than_the_cache():
     rows = 3 * BATCH + 1
     assert read(b'{"a":1}\n' * rows, ("int",), [("a",)]) == ([(1,)] * rows, "")
     wide = {f"k{number}": number for number in range(300)}

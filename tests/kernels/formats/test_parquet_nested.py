@@ -106,7 +106,7 @@ def test_random_types_give_the_cells_that_arrays_give(tmp_path, only_native, see
 
 
 @pytest.mark.parametrize("encoding", ["PLAIN", "DELTA_BYTE_ARRAY", "DELTA_LENGTH_BYTE_ARRAY"])
-def test_rows_that_exceed_pages_and_buffers(tmp_path, only_native, encoding):
+def test_rows_larger_than_pages_and_buffers_are_read(tmp_path, only_native, encoding):
     values = [["a"], list(map(str, range(60_000))), None, ["x" * 700_000, None], []] * 2
     path = tmp_path / "long.parquet"
     encodings = {"v.list.element": encoding}

@@ -63,7 +63,7 @@ def test_every_type_in_every_encoding_gives_the_selected_rows():
 
 
 @pytest.mark.parametrize("level", cpu.available())
-def test_codes_of_every_width(level):
+def test_dictionary_codes_of_every_bit_width_are_decoded(level):
     dice = random.Random(2)
     for width in range(33):
         entries = min(1 << width, 5000)
@@ -76,7 +76,7 @@ def test_codes_of_every_width(level):
 
 
 @pytest.mark.parametrize("level", cpu.available())
-def test_deltas_of_every_width(level):
+def test_deltas_of_every_bit_width_are_decoded(level):
     dice = random.Random(3)
     for width in range(1, 65):
         values = [dice.getrandbits(width) - (1 << width - 1) for _ in range(300)]
@@ -89,7 +89,7 @@ def test_a_field_is_null_where_its_struct_is():
     assert read_all(written(pa.array(rows), INT, "DICTIONARY")) == [1, None, None, None, 5] * 300
 
 
-def test_decimals_in_byte_arrays_of_any_length():
+def test_decimals_are_decoded_from_byte_arrays_of_any_length():
     numbers = [0, -1, 255, -(1 << 63), (1 << 63) - 1]
     for more in (0, 1, 12):
         stored = [one.to_bytes((one + (one < 0)).bit_length() // 8 + 1 + more, signed=True) for one in numbers]
@@ -248,7 +248,7 @@ def without(monkeypatch):
 
 
 @pytest.mark.parametrize(("codec", "hidden"), [("gzip", "zstandard"), ("zstd", "zstandard"), ("zstd", "backports")])
-def test_pages_that_a_library_gets_in_pieces(codec, hidden, without):
+def test_large_pages_are_decompressed_in_pieces(codec, hidden, without):
     without(hidden)
     assert codec_of(CODECS[codec]) is not None
     dice = random.Random(8)
@@ -267,14 +267,14 @@ def test_a_header_may_have_long_statistics():
     assert read_all(Chunk((header + int64s(4)) * 2, 2, INT)) == [4, 4]
 
 
-def test_snappy_of_numbers_whose_upper_bytes_repeat():
+def test_snappy_decodes_numbers_with_repeating_upper_bytes():
     dice = random.Random(9)
     for bits in (4, 12, 20, 28, 36):
         for values in ([dice.getrandbits(bits) for _ in range(3000)], list(range(0, 3000 << bits, 1 << bits))):
             assert read_all(written(pa.array(values), INT, codec="snappy"), exact_pool()) == values
 
 
-def test_snappy_of_every_kind_of_element():
+def test_snappy_decodes_every_kind_of_element():
     dice = random.Random(7)
     for _ in range(60):
         text = bytearray(b"\0" * 4)
@@ -332,7 +332,7 @@ def test_damage_is_an_error_that_names_file_and_column():
             read_all(chunk, exact_pool())
 
 
-def test_a_file_that_ends_inside_of_a_chunk():
+def test_a_file_that_ends_inside_a_chunk_is_an_error():
     cursor = ColumnCursor(PagePool(1 << 20), 0, "a", **INT)
     cursor.open(lambda buffer, offset: 0, "t.parquet", 4, 100, codec_of(0), 1)
     with pytest.raises(InputError, match="the file ends at offset 4"):

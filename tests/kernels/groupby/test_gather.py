@@ -186,7 +186,7 @@ def test_values_keep_the_order_of_tasks_and_rows():
     assert found.rows() == [(1, [text for _, _, text in rows])]
 
 
-def test_infinities_and_nan():
+def test_gathered_aggregates_handle_infinities_and_nan():
     some = [math.nan, math.inf, -math.inf, 1.0, -0.0, 0.0, math.nan]
     rows = [(1, value, None) for value in some]
     found = Series("i")
@@ -199,7 +199,7 @@ def test_infinities_and_nan():
     assert repr(lists.rows()) == repr([(1, [None, None, None, 1.0, -0.0, 0.0, None])])
 
 
-def test_an_estimate_of_many_and_of_few():
+def test_approx_distinct_is_close_for_large_groups_and_exact_for_tiny_ones():
     rows = [(number % 3, float(number), None) for number in range(30_000)] + [(7, None, None), (8, 1.0, None)]
     found = Series("i", (RowAggregate("a", "approx_distinct", "f"), RowAggregate("b", "approx_distinct", "f")))
     found.add(rows)

@@ -105,7 +105,7 @@ def test_groups_are_those_of_python_however_the_rows_are_divided(rows, by, piece
 
 
 @given(ROWS, st.sampled_from([[0], [1], [2], [2, 0], [0, 2, 1]]))
-def test_rows_are_made_of_a_table_itself(rows, by):
+def test_result_rows_are_read_directly_from_a_table(rows, by):
     states = States(STATES)
     table = GroupTable(by, states, 1 << 20)
     for columns in batches(rows):
@@ -140,7 +140,7 @@ def test_partial_sums_of_the_largest_addends_do_not_overflow(keys):
     assert columns.values(1) == [math.fsum(row[1] for row in rows[at::keys]) for at in range(keys)]
 
 
-def test_rows_of_a_table_with_long_keys():
+def test_a_table_with_long_keys_gives_its_rows():
     states = States(STATES)
     rows = [(number, 0.5, "\0" * number) for number in (1, 7, 100_000, 3000)]
     table = GroupTable([2, 0], states, 1 << 24)
@@ -208,7 +208,7 @@ def test_partitions_hold_each_group_once():
     assert sorted(found, key=lambda row: row[0]) == grouping(rows, TYPES, [0])
 
 
-def test_the_table_says_its_keys_and_grows():
+def test_the_table_reports_its_keys_and_grows():
     table = GroupTable([0], States(STATES[:1]), 1 << 22)
     for columns in batches([(number, None, None) for number in range(20_000)]):
         assert table.add(columns) == columns.rows

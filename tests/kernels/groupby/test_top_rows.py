@@ -46,7 +46,7 @@ def read(reader, layout):
 
 
 @given(table=TABLES, by=st.sampled_from([[0], [1], [2], [3, 2], [4, 0]]), order=ORDERS, limit=st.integers(1, 4))
-def test_the_first_rows_of_each_group(table, by, order, limit):
+def test_the_top_rows_of_each_group_match_the_reference(table, by, order, limit):
     for memory in 0, 1 << 20:
         reader, layout, _ = shuffled(table, by, order, limit, memory)
         assert repr(read(reader, layout)) == repr(best(table, by, order, limit))

@@ -53,13 +53,13 @@ def rows_of(keys: list[Any]) -> list[Row]:
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS)
 @given(left=TABLES, right=TABLES, on=st.sampled_from([(0,), (1,), (2,), (3, 2), (1, 0), (4,)]))
-def test_joined_rows(how: str, left: list[Row], right: list[Row], on: tuple[int, ...]) -> None:
+def test_lookup_joins_match_the_reference(how: str, left: list[Row], right: list[Row], on: tuple[int, ...]) -> None:
     taken = () if how in ("semi", "anti") else (2, 0, 4)
     assert repr(joined(left, right, on, how, taken)) == repr(lookup(left, on, right, how, taken))
 
 
 @pytest.mark.parametrize("how", HOWS)
-def test_more_partners_than_a_batch_has_rows(how: str) -> None:
+def test_a_key_may_have_more_matches_than_a_batch_has_rows(how: str) -> None:
     left = [(number % 5, 1.5, "a", None, b"b") for number in range(2500)]
     right = [(number % 4, float(number), f"x{number}", True, None) for number in range(3000)]
     taken = () if how in ("semi", "anti") else (1,)
@@ -79,7 +79,7 @@ def test_more_partners_than_a_batch_has_rows(how: str) -> None:
         ("hashed", range(-(2**62), 2**62, 2**56)),
     ],
 )
-def test_each_index(kind: str, keys: range, copies: int) -> None:
+def test_each_kind_of_index_joins_like_the_reference(kind: str, keys: range, copies: int) -> None:
     draw = random.Random(5)
     right = rows_of(draw.sample([*keys] * copies, len(keys) * copies))
     near = [(key + step + 2**63) % 2**64 - 2**63 for key in keys for step in (-1, 0, 1)]
@@ -89,14 +89,14 @@ def test_each_index(kind: str, keys: range, copies: int) -> None:
         assert joined(left, right, (0,), how, taken) == lookup(left, (0,), right, how, taken)
 
 
-def test_texts_that_are_too_many_for_a_dictionary() -> None:
+def test_a_join_carries_more_texts_than_a_dictionary_holds() -> None:
     right = [(key, 0.5, f"{key:030}" if key % 9 else ["", None][key % 2], True, b"") for key in range(3000)]
     left = rows_of([*range(-5, 3005, 7)])
     table = table_of(right, (0,), "left", (2,), 150_000)
     assert probed(table, left, (0,), "left") == lookup(left, (0,), right, "left", (2,))
 
 
-def test_a_key_with_codes_from_an_earlier_join() -> None:
+def test_a_dictionary_coded_column_of_an_earlier_join_works_as_a_key() -> None:
     left = rows_of([at % 50 for at in range(2500)])
     middle = rows_of([*range(40)])
     right = [(at, 0.5, f"t{at}", True, b"") for at in range(2, 9)]

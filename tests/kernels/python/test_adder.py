@@ -93,7 +93,7 @@ def test_a_table_that_combines_too_little_is_left_out() -> None:
     assert added("sum", pairs[:1000] * 5, room=0)[0] == dict.fromkeys(range(1000), 2.5)  # nor is one without room
 
 
-def test_what_is_refused() -> None:
+def test_the_adder_refuses_invalid_pairs_and_aggregates() -> None:
     for pairs in ([(1, 0.5), ("a", 0.5)], [(1, 0.5), (1 << 63, 0.5)], [(1, 0.5), (1, "a")], [0.5], [(1, 0.5, 2)]):
         with pytest.raises(YieldError):
             added("sum", pairs)

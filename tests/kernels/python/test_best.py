@@ -28,7 +28,7 @@ def folded(values: Values, limit: int, cut: int) -> Values:
 
 
 @given(st.lists(st.sampled_from([b"", b"a", b"ab", b"b", b"b\0", b"\xff" * 9]), min_size=1), st.data())
-def test_the_first_ones_are_kept_and_equal_ones_stay_in_order(keys, data):
+def test_the_smallest_values_are_kept_and_ties_stay_in_order(keys, data):
     values = [(key, number) for number, key in enumerate(keys)]
     limit = data.draw(st.integers(0, len(keys) + 1))
     cut = data.draw(st.integers(0, len(keys)))
@@ -37,7 +37,7 @@ def test_the_first_ones_are_kept_and_equal_ones_stay_in_order(keys, data):
 
 @pytest.mark.parametrize("limit", [1, 2, 3, 100, 5000])
 @pytest.mark.parametrize("descends", [True, False, None])
-def test_many_values_in_any_order(limit, descends):
+def test_the_best_of_many_values_are_found_in_any_input_order(limit, descends):
     draw = random.Random(limit)
     values = [(draw.randbytes(3), draw.randbytes(draw.choice([0, 300]))) for _ in range(4000)]
     if descends is not None:

@@ -42,7 +42,7 @@ def test_a_function_of_records_is_given_the_context() -> None:
     ("made", "said"),
     [(None, "returned None"), ("ab", "into characters"), (b"ab", "into characters"), (7, "not iterable")],
 )
-def test_what_is_no_iterable_is_named_with_the_remedy(made: object, said: str) -> None:
+def test_a_result_that_is_not_iterable_is_reported_with_a_remedy(made: object, said: str) -> None:
     with pytest.raises(YieldError, match=said):
         run([("flat_map", lambda element: made)], [1])
 
@@ -56,7 +56,7 @@ def test_a_functions_own_exception_passes_as_it_is() -> None:
         run([("flat_map", fails)], [1])
 
 
-def test_the_line_of_the_generator_is_told() -> None:
+def test_the_line_of_the_generator_is_reported() -> None:
     def pairs(element: int) -> object:
         yield element, 1
         yield element

@@ -101,14 +101,14 @@ def test_a_sum_is_stored_as_its_expansion_whatever_way_it_was_added(values: list
 
 
 @given(values=st.lists(st.sampled_from([*FAR, *(-value for value in FAR)]) | st.floats(-1e9, 1e9), min_size=1))
-def test_values_around_the_borders_of_a_window(values: list[float]) -> None:
+def test_sums_are_exact_at_the_boundaries_of_the_accumulator_window(values: list[float]) -> None:
     wanted = encode_values(expansion(values), None)
     assert states(values) == states(values[::-1]) == wanted
     # What made it wide is taken away again: a sum that never was wide has the same state.
     assert states([*values, 1e300, TINY, -1e300, -TINY]) == wanted
 
 
-def test_a_window_that_fills_up() -> None:
+def test_sums_stay_exact_when_the_accumulator_window_fills_up() -> None:
     draw = random.Random(7)
     values = [draw.choice([2.0**73, 2.0**74 - 2.0**21, -(2.0**74)]) for _ in range(3000)] + [1.0 + 2.0**-52]
     assert states(values) == encode_values(expansion(values), None)

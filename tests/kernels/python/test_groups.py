@@ -62,7 +62,7 @@ def test_a_value_that_reads_on_while_it_is_loaded_is_refused() -> None:
     assert kept
 
 
-def test_values_that_nobody_reads_are_passed_over_whatever_cuts_them() -> None:
+def test_unread_values_are_skipped_across_any_block_boundaries() -> None:
     read: list[tuple[int, list[object]]] = []
 
     def reduce(key: int, values: Values, ctx: object) -> list[object]:
@@ -75,7 +75,7 @@ def test_values_that_nobody_reads_are_passed_over_whatever_cuts_them() -> None:
     assert read == [(0, []), (1, [5]), (2, [8, 9])]
 
 
-def test_an_iterator_that_nobody_filled_is_empty() -> None:
+def test_an_uninitialized_iterator_is_empty() -> None:
     kinds: list[type] = []
     reduced(lambda key, values, ctx: kinds.append(type(iter(values))) or [], block_of((1, [1])))
     assert list(kinds[0]()) == []

@@ -72,7 +72,7 @@ ADVICE = [
 
 
 @pytest.mark.parametrize(("key", "advice", "made"), ADVICE, ids=lambda value: type(value).__name__)
-def test_the_advice_is_a_key(key, advice, made):
+def test_the_advised_conversion_gives_a_valid_key(key, advice, made):
     with pytest.raises(KeyTypeError) as caught:
         kinds_of(key)
     assert str(caught.value).endswith(f"or tuples of these; write {advice}")
@@ -89,13 +89,13 @@ def test_the_advice_for_scalars_of_pandas_loses_no_nanosecond():
         (pd.Timedelta(1000), "key.to_pytimedelta()"),
         (pd.Timedelta(1), "key.value"),
     ]:
-        test_the_advice_is_a_key(key, advice, eval(advice, {"key": key}))
+        test_the_advised_conversion_gives_a_valid_key(key, advice, eval(advice, {"key": key}))
 
 
 @pytest.mark.parametrize(
     "key", [object(), [1, [2]], {1, "a"}, (object(),), len], ids=lambda value: type(value).__name__
 )
-def test_where_nothing_is_a_key_nothing_is_advised(key):
+def test_no_conversion_is_advised_if_none_gives_a_valid_key(key):
     with pytest.raises(KeyTypeError, match=r"or tuples of these$"):
         kinds_of(key)
 

@@ -6,7 +6,7 @@ from decimal import Decimal, localcontext
 import pytest
 
 from mrcore.kernels.python.codec import decode_key, encode_key
-from tests.sharing.random_keys import NOON, ZONES
+from tests.support.random_keys import NOON, ZONES
 
 
 def test_equal_keys_come_back_in_one_form():

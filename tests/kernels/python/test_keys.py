@@ -12,7 +12,7 @@ import pytest
 from mrcore.errors import CorruptionError
 from mrcore.kernels.python.codec import KeyCodec, decode_key, encode_key
 from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, kinds_of, show_kinds
-from tests.sharing.random_keys import INT_MAX, NOON, VALUES, ZONES, none_last, random_key, random_type
+from tests.support.random_keys import INT_MAX, NOON, VALUES, ZONES, none_last, random_key, random_type
 
 NONE = b"\xff" * 32 + bytes.fromhex("fe9c4ed173b82ae5 ffffffff")
 
@@ -97,7 +97,7 @@ def test_the_stored_bytes_are_those_of_the_manual(key, letters, stored):
     assert encode_key(key) == (bytes.fromhex(stored), letters)
 
 
-def test_none_follows_all_but_more_than_32_high_bytes():
+def test_none_sorts_last_except_for_keys_of_more_than_32_high_bytes():
     high = [b"\xff" * 32, b"\xff" * 32 + b"\x01", None, b"\xff" * 33, b"\xff" * 100]
     for keys in high, [(key, 1) for key in high]:
         assert sorted(keys, key=bytes_of) == keys

@@ -14,7 +14,7 @@ from mrcore.engine.python.literals import literal
 from mrcore.formats.typed_text import parse_line
 from mrcore.kernels.python.chain import Chain, YieldError
 from mrcore.kernels.python.output import Output, escape, lines_of
-from tests.sharing.random_keys import VALUES
+from tests.support.random_keys import VALUES
 
 Point = namedtuple("Point", "x y")
 
@@ -50,7 +50,7 @@ def test_pairs_of_any_values_come_back(pairs: list[tuple[object, object]]) -> No
 
 
 @given(st.lists(st.tuples(st.text(st.characters(exclude_categories=("Cs",))), st.binary())))
-def test_plain_columns_are_the_references(pairs: list[tuple[str, bytes]]) -> None:
+def test_plain_columns_are_written_like_the_reference(pairs: list[tuple[str, bytes]]) -> None:
     assert written(pairs)[0] == b"".join(map(reference.output, pairs))
 
 
@@ -86,12 +86,12 @@ def test_lists_and_tuples_are_python_literals_however_they_are_written(values: l
         ["a", 1.5, "b"],
     ],
 )
-def test_lists_at_the_edge_of_what_is_plain(value: object) -> None:
+def test_edge_case_lists_are_written_as_python_literals(value: object) -> None:
     assert written([value], columns=1)[0] == literal(value, False) + b"\n"
     assert written([1, value], columns=1)[0] == b"1\n" + literal(value, True) + b"\n"
 
 
-def test_one_column_of_objects_that_no_literal_stands_for() -> None:
+def test_a_column_of_objects_without_literals_round_trips() -> None:
     made = [Point(1, 2), float("inf"), {3}, 10**5000]
     text, types = written(made, columns=1)
     assert types == ("literal",)
@@ -105,12 +105,12 @@ def test_types_may_be_given() -> None:
     assert parse_line(text, types) == (1, 2.5)
 
 
-def test_what_is_no_pair_is_refused() -> None:
+def test_an_element_that_is_not_a_pair_is_refused() -> None:
     with pytest.raises(YieldError, match="pair"):
         written([(1, 2, 3)])
 
 
-def test_keyed_lines_are_the_text_behind_their_keys() -> None:
+def test_keyed_lines_are_the_text_after_their_keys() -> None:
     blocks: list[bytes] = []
     output = Output(lambda view: blocks.append(bytes(view)), columns=1, keyed=True)
     chain = Chain([], output)

@@ -8,7 +8,7 @@ from mrcore.kernels.python.chain import YieldError
 from mrcore.kernels.python.pair_joins import cogrouped, filtered_pairs, joined_pairs, tagged
 
 
-def test_every_kind_of_join_of_none_one_and_several_values():
+def test_every_join_type_handles_zero_one_and_several_values():
     for rights, lefts in itertools.product(["", "r", "rst"], ["", "a", "abc"]):
         sides = enumerate([rights, lefts])
         group = "key", [tagged("join", side, ["key", value])[1] for side, values in sides for value in values]
@@ -23,6 +23,6 @@ def test_every_kind_of_join_of_none_one_and_several_values():
 
 
 @pytest.mark.parametrize("element", ["ab", {1: 2, 3: 4}, (1, 2, 3), None])
-def test_what_is_no_pair_is_refused(element):
+def test_an_element_that_is_not_a_pair_is_refused(element):
     with pytest.raises(YieldError, match=r"join\(\) needs \(key, value\) pairs"):
         tagged("join", 0, element)

@@ -108,7 +108,7 @@ def test_an_error_of_the_function_that_chooses_partitions_is_passed_on_as_it_is(
 
 
 @each("first", [1.5, "x", 2**70])
-def test_none_behind_a_value_that_went_past_the_table_is_not_taken_for_a_number(first: Any) -> None:
+def test_a_none_value_after_a_table_bypass_is_not_taken_for_a_number(first: Any) -> None:
     owner = Owner()
     owner.chain.push_all([(b"a", first), (b"b", None), (b"b", 5)], "map")
     assert owner.writer.added == 2
@@ -195,7 +195,7 @@ def test_elements_are_counted_over_all_lists_and_passed_over_by_their_index() ->
 
 
 @each("cell", [b"readonly", bytearray(8), memoryview(bytearray(0)).cast("q")])
-def test_what_is_no_cell_is_refused(cell: Any) -> None:
+def test_an_invalid_cell_is_refused(cell: Any) -> None:
     for kind in (RecordFeed, ElementFeed):
         with pytest.raises((BufferError, ValueError, IndexError)):
             kind(Chain([], Owner().writer), cell=cell)

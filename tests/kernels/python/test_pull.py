@@ -49,7 +49,7 @@ def test_a_long_chain_needs_no_stack():
     assert list(Partition([1], [("flat_map", lambda element: [element])] * 100_000, None, new_cell())) == [1]
 
 
-def test_an_error_ends_it_and_is_raised_again_when_it_is_closed():
+def test_an_error_ends_a_partition_and_is_raised_again_on_close():
     partition = Partition([1, 0, 1], [("map", lambda number: 1 // number)], None, new_cell())
     assert next(partition) == 1
     with pytest.raises(ZeroDivisionError):

@@ -48,7 +48,7 @@ def name_on(page: bytearray) -> bytes:
     return bytes(page[4 : 4 + size])
 
 
-def test_the_page_names_the_group_at_work_and_none_at_the_end() -> None:
+def test_the_page_names_the_current_group_and_none_at_the_end() -> None:
     reducer, seen, page = reducer_of(KEYS)
     while reducer.run(2):
         assert name_on(page) != b""

@@ -14,7 +14,7 @@ import pytest
 
 from mrcore.kernels.python.key_types import KeyTypeError
 from mrcore.kernels.python.sort_keys import sort_key
-from tests.sharing.random_keys import VALUES, none_last, random_key, random_type
+from tests.support.random_keys import VALUES, none_last, random_key, random_type
 
 NUMBERS = [
     *VALUES["i"],
@@ -45,7 +45,7 @@ def test_numbers_of_all_types_compare_exactly():
     check_order(NUMBERS)
 
 
-def test_values_of_each_type_and_tuples_of_any_length():
+def test_sort_keys_order_values_of_each_type_and_tuples_of_any_length():
     draw = random.Random(0)
     for values in [*VALUES.values(), ["\ud7ff", "\ud800", "\ue000"]]:
         check_order([*values, None])
@@ -111,7 +111,7 @@ def test_subclasses_and_scalars_of_libraries_are_the_values_that_they_equal():
             sort_key(value)
 
 
-def test_what_has_another_order_or_none_is_refused():
+def test_unorderable_values_and_custom_orders_are_refused():
     endless = []
     endless.append(endless)
     for value in Caseless("A"), {1}, uuid.UUID(int=1), (1, object()), np.arange(2), np.longdouble(1), endless:

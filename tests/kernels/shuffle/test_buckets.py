@@ -64,7 +64,7 @@ def test_partitions_are_sorted_stably(tmp_path, name):
 
 
 @pytest.mark.parametrize("name", KEYS)
-def test_key_ranges_and_several_passes(tmp_path, name):
+def test_key_ranges_are_sorted_in_one_or_several_passes(tmp_path, name):
     records = records_of(name)
     paths = written(tmp_path, records)
     keys = sorted([key[:200] for key, _ in records])
@@ -76,7 +76,7 @@ def test_key_ranges_and_several_passes(tmp_path, name):
 
 
 @pytest.mark.parametrize("count", [0, 1, 2])
-def test_few_records(tmp_path, count):
+def test_buckets_with_few_records_are_read_back(tmp_path, count):
     assert read(written(tmp_path, [(b"", b"")] * count, files=1))[0] == bytes(2 * count)
 
 

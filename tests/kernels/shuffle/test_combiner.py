@@ -84,7 +84,7 @@ def feed_windows(table: CountTable, data: bytes, window: int) -> None:
 
 @each_lower
 @each_tokenizer
-def test_tokens_of_every_length(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
+def test_tokens_of_every_length_are_counted(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
     """Of each length: a token, the same in the other case, and ones that differ in the first or last byte only."""
     tokens = [
         token
@@ -105,7 +105,7 @@ def test_tokens_of_every_length(level: str, tables: dict, tokenizer: str, lower:
 
 
 @each_tokenizer
-def test_no_text_and_no_tokens(level: str, tables: dict, tokenizer: str) -> None:
+def test_empty_and_blank_texts_have_the_counts_of_the_reference(level: str, tables: dict, tokenizer: str) -> None:
     for data in (b"", b" ", b"\n" * (2 * BLOCK + 1), b" \t\r\n\v\f"):
         check(tables[tokenizer, False], data, tokenizer)
 
@@ -122,7 +122,7 @@ def test_empty_lines_are_a_key(level: str, tables: dict, lower: bool) -> None:
 
 @each_lower
 @each_tokenizer
-def test_one_token_at_the_end_of_its_buffer(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
+def test_a_token_at_the_end_of_its_buffer_is_counted(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
     """The last bytes are loaded differently, so as not to read past the end."""
     for length in range(1, 41):
         for before in (b"", b" ", b"A ", b"ab cdefghij klmnopqrstuvwxyz\n"):
@@ -133,7 +133,9 @@ def test_one_token_at_the_end_of_its_buffer(level: str, tables: dict, tokenizer:
 @pytest.mark.sampled(3)
 @each_lower
 @each_tokenizer
-def test_every_byte_value_at_every_position_of_a_token(level: str, tables: dict, tokenizer: str, lower: bool) -> None:
+def test_tokens_with_any_byte_at_any_position_are_counted(
+    level: str, tables: dict, tokenizer: str, lower: bool
+) -> None:
     """Only A-Z fold, with no carry from byte to byte; 0xC1 is not A, and 0x5B is not a letter."""
     for length in (1, 7, 8, 15, 16, 20):
         tokens = [b"A" * at + bytes([value]) + b"Z" * (length - 1 - at) for value in range(256) for at in range(length)]
@@ -157,7 +159,7 @@ def test_keys_padded_with_nuls_are_keys_of_their_own(level: str, tables: dict, l
 
 @each_lower
 @each("length", [*LONG_LENGTHS, 3 * BLOCK - 1, 3 * BLOCK, 3 * BLOCK + 1, 200_000])
-def test_tokens_longer_than_blocks_and_than_a_reference_holds(
+def test_tokens_beyond_the_block_and_reference_size_limits_are_counted(
     level: str, tables: dict, length: int, lower: bool
 ) -> None:
     long = (b"Long" * (length // 4 + 1))[:length]
@@ -170,7 +172,9 @@ def test_tokens_longer_than_blocks_and_than_a_reference_holds(
 @each_lower
 @each_tokenizer
 @each("off", [-17, -16, -9, -8, -2, -1, 0, 1])
-def test_tokens_around_the_border_of_blocks(level: str, tables: dict, tokenizer: str, lower: bool, off: int) -> None:
+def test_tokens_at_block_boundaries_are_counted(
+    level: str, tables: dict, tokenizer: str, lower: bool, off: int
+) -> None:
     for length in BORDER_LENGTHS:
         for after in (b"", b" ", b" B", b" next " * 20):
             for separator in (b" ", b"\n"):
@@ -180,7 +184,7 @@ def test_tokens_around_the_border_of_blocks(level: str, tables: dict, tokenizer:
         check(tables[tokenizer, lower], (most * (3 * BLOCK))[: 3 * BLOCK + off], tokenizer, lower)
 
 
-def test_middle_keys_that_all_hash_to_one_slot(level: str, tables: dict) -> None:
+def test_medium_keys_that_collide_in_one_slot_are_counted(level: str, tables: dict) -> None:
     tokens = [WORST_PREFIX + b"%d" % i for i in range(1500)]
     check(tables["whitespace", False], b" ".join(tokens * 2))
 
@@ -330,14 +334,14 @@ def test_each_part_grows_and_is_used_again(part: str, lengths: list[int], lower:
     check(table, b"few short middle-sized and-one-long-one", "whitespace", lower)
 
 
-def test_growing_in_the_middle_of_tokens_that_cross_blocks() -> None:
+def test_the_table_can_grow_inside_a_token_that_crosses_blocks() -> None:
     """A block that has no room is fed again from the token that was open before it."""
     table = CountTable()
     tokens = random_words(60_000, [1, 5, 7, 8, 15, 16, 100, 700], seed=3, letters=bytes(range(33, 127)))
     check(table, b" ".join(tokens))
 
 
-def test_a_token_longer_than_a_chunk_of_the_arena() -> None:
+def test_a_token_longer_than_an_arena_chunk_is_counted() -> None:
     table = CountTable()
     token = random.Random(4).randbytes(3 << 19).hex().encode()  # 3 MiB
     check(table, b" ".join([b"a", token, token[:-1], b"b", token, b"c"]))

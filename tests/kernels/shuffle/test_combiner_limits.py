@@ -56,7 +56,7 @@ def test_a_table_that_short_keys_made_large_still_takes_long_ones() -> None:
     assert feed_emptying(table, data, 1 << 16)[0] == dict(Counter(data.split()))
 
 
-def test_a_token_that_never_fits_is_said_so_of_an_empty_table() -> None:
+def test_an_empty_table_reports_a_token_that_can_never_fit() -> None:
     table = CountTable(bytes_max=2 << 20)
     giant = b"g" * (3 << 20)
     data = b"a b " + giant + b" c"

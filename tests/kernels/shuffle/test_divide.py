@@ -40,17 +40,17 @@ def test_records_are_divided_by_the_first_columns_of_their_keys(records, parts):
 
 
 @pytest.mark.parametrize("key", [b"", b"@no end", b"\x30abc", b"\x1aa"])
-def test_keys_that_do_not_have_so_many_columns(key):
+def test_keys_with_too_few_columns_are_corruption(key):
     with pytest.raises(CorruptionError, match="a record does not parse"):
         divide(encode_bytes_record(key, b""), 2, 1)
 
 
-def test_bytes_that_are_no_records():
+def test_malformed_records_are_corruption():
     with pytest.raises(CorruptionError, match="a record does not parse"):
         divide(b"\x05abc", 2)
 
 
 @pytest.mark.parametrize("parts", [0, 257])
-def test_numbers_of_parts(parts):
+def test_a_part_count_out_of_range_is_refused(parts):
     with pytest.raises(ValueError, match="must be from 1 to 256"):
         divide(b"", parts)

@@ -94,7 +94,7 @@ def joined(left, right, on, how, spill=None, held_max=0):
 
 
 @given(table=TABLES, by=ORDERS)
-def test_sorted_rows(table, by):
+def test_sorted_flat_rows_match_the_reference(table, by):
     layout = sort_layout(by)
     assert repr(read(ShuffledRows(shuffled((layout, table)).reader(), layout))) == repr(rows(table, by))
 
@@ -145,7 +145,7 @@ def test_the_bits_of_zeros_and_nans_in_a_key_are_kept():
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("how", HOWS[1:])
 @given(left=TABLES, right=TABLES, on=JOIN_KEYS)
-def test_joined_rows(how, left, right, on):
+def test_joined_flat_rows_match_the_reference(how, left, right, on):
     assert repr(read(joined(left, right, on, how))) == repr(rows(left, on, right, how))
 
 
@@ -186,7 +186,7 @@ def test_functions_read_the_pairs_that_they_would_have_written(table, by, on):
         assert repr(list(read_groups(native))) == repr(list(read_groups(python)))
 
 
-def test_what_functions_wrote_is_no_row():
+def test_pairs_written_by_functions_are_refused_as_flat_rows():
     runs = shuffled(pairs=[(b"k", {"a": 1})])
     with pytest.raises(NotRows):
         read(ShuffledRows(runs.reader(), sort_layout([(0, False)])))

@@ -86,7 +86,7 @@ def random_runs(k: int, size: int, vocabulary: int) -> list[list[Pair]]:
 
 @each("vocabulary", [1, 5, 300])
 @each("k", [0, 1, 2, 3, 4, 5, 7, 8, 9, 64, 500])
-def test_any_number_of_runs(k: int, vocabulary: int) -> None:
+def test_any_number_of_runs_merges_correctly(k: int, vocabulary: int) -> None:
     runs = random_runs(k, 100 if k < 100 else 9, vocabulary)
     check(runs)
     check(runs, block_records=1, room=ROOM_MIN)
@@ -99,7 +99,7 @@ def test_any_runs_equal_the_reference(runs: list[list[Pair]], block_records: int
 
 
 @pytest.mark.slow
-def test_one_call_ends_and_the_next_goes_on_after_many_records() -> None:
+def test_a_merge_continues_across_the_record_limit_of_a_native_call() -> None:
     """A call into C takes 200,000 records at most, here in the middle of a key and between keys."""
     one = [reference.encode_records([(b"k", 1)] * 500_000)]
     assert merged([one, one]) == [(b"k", 1_000_000)]
@@ -109,19 +109,19 @@ def test_one_call_ends_and_the_next_goes_on_after_many_records() -> None:
 
 @each("room", [0, ROOM_MIN, 65, 100, 1000])
 @each("length", [0, 1, 7, 8, 30, 31, 32, 33, 34, 63, 64, 65, 127, 128, 500, 16383, 16384, 70_000])
-def test_keys_around_and_past_the_output_room(length: int, room: int) -> None:
+def test_keys_near_and_beyond_the_output_buffer_size_are_merged(length: int, room: int) -> None:
     long = b"k" * length
     check([[(b"", 5), (long, 1)], [(b"", -1), (long, 2), (long + b"x", INT64_MIN)], [(b"z", 3)]], room=room)
 
 
 @each("length", range(70))
-def test_keys_that_differ_in_their_last_byte_or_their_length_only(length: int) -> None:
+def test_keys_that_differ_only_in_last_byte_or_length_stay_distinct(length: int) -> None:
     head = b"h" * length
     run = [(head, 1), (head + b"\0", 2), (head + b"\0\0", 3), (head + b"\1", 4), (head + b"\xff", 5)]
     check([run, run[1:], run[::2]], room=100)
 
 
-def test_blocks_split_at_record_borders_in_every_way() -> None:
+def test_a_merge_does_not_depend_on_block_boundaries() -> None:
     runs = [[(b"a", 1), (b"b", 2), (b"longer than a word", 4)], [(b"b", 8), (b"b", 16), (b"longer than a word!", 32)]]
     expected = reference.merge(runs)
     ways = list(itertools.product([False, True], repeat=5))
@@ -145,7 +145,7 @@ def test_blocks_split_at_record_borders_in_every_way() -> None:
 
 
 @each("empty", [[], [b""], [b"", b""]])
-def test_empty_runs_among_others(empty: list[bytes]) -> None:
+def test_empty_runs_do_not_affect_a_merge(empty: list[bytes]) -> None:
     run = [reference.encode_records([(b"a", 1), (b"b", 2)])]
     for order in set(itertools.permutations([0, 0, 1, 1])):
         assert merged([run if full else empty for full in order]) == [(b"a", 2), (b"b", 4)]
@@ -182,7 +182,7 @@ def test_a_block_cannot_be_resized_under_the_merge() -> None:
 
 
 @each("value", EDGE_VALUES)
-def test_values_at_the_edges(value: int) -> None:
+def test_extreme_values_are_merged_correctly(value: int) -> None:
     check([[(b"k", value)], [(b"k", 0), (b"l", value)]], room=ROOM_MIN)
     if value > INT64_MIN:
         check([[(b"k", value), (b"k", -value)]])
@@ -210,7 +210,7 @@ def test_value_min_drops_what_is_below_after_adding(runs: list[list[Pair]], valu
     assert merge.records_out == len(expected)
 
 
-def test_value_min_is_none_at_all_by_default() -> None:
+def test_value_min_is_disabled_by_default() -> None:
     assert Merge([]).value_min == INT64_MIN
 
 
@@ -240,7 +240,7 @@ def test_keys_out_of_order_name_their_run(low: bytes) -> None:
                 output(merge)
 
 
-def test_keys_out_of_order_are_seen_behind_keys_that_value_min_dropped() -> None:
+def test_keys_out_of_order_are_seen_after_keys_that_value_min_dropped() -> None:
     run = [(b"a", 1), (b"c", 1), (b"b", 1)]
     with pytest.raises(CorruptionError, match="run 0"):
         output(Merge([blocks_of(run, 3)], value_min=5))
@@ -366,7 +366,7 @@ def test_merge_is_iterated_once_and_then_is_at_its_end() -> None:
     assert output(merge) == b""
 
 
-def test_an_iteration_that_was_left_goes_on_in_the_next() -> None:
+def test_an_abandoned_iteration_resumes_in_the_next_one() -> None:
     run = [(b"key %03d" % i, i) for i in range(50)]
     merge = Merge([blocks_of(run, 4)], emit="records", room=ROOM_MIN)
     first = output(itertools.islice(merge, 2))
@@ -411,7 +411,7 @@ def test_an_error_of_a_producer_passes_through() -> None:
         output(Merge([failing(), [reference.encode_record(b"b", 1)]]))
 
 
-def test_arguments_that_make_no_sense_are_refused() -> None:
+def test_invalid_merge_arguments_are_refused() -> None:
     with pytest.raises(ValueError):
         Merge([], emit="words")
     with pytest.raises(ValueError):

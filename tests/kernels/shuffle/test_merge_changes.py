@@ -24,7 +24,9 @@ def records_of(groups: dict[bytes, list[bytes]]) -> bytes:
 
 
 @given(st.lists(small_groups, min_size=2, max_size=4), st.integers(1, 3))
-def test_only_groups_that_are_in_the_last_runs(runs: list[dict[bytes, list[bytes]]], first: int) -> None:
+def test_a_merge_of_changes_emits_only_groups_in_the_latest_runs(
+    runs: list[dict[bytes, list[bytes]]], first: int
+) -> None:
     first = min(first, len(runs) - 1)
     wanted = {}
     for key in {key for run in runs[first:] for key in run}:
@@ -40,7 +42,7 @@ def test_only_groups_that_are_in_the_last_runs(runs: list[dict[bytes, list[bytes
     assert b"".join(map(bytes, merge)) == b"".join([wanted[key] for key in sorted(wanted)])
 
 
-def test_the_first_key_of_a_block() -> None:
+def test_first_key_reads_a_block_and_refuses_a_corrupt_one() -> None:
     assert first_key(encode_bytes_record(b"", b"x")) == b""
     assert first_key(encode_bytes_record(b"ab", b"") + encode_bytes_record(b"c", b"")) == b"ab"
     for broken in (b"", b"\x05a"):

@@ -102,7 +102,7 @@ def test_a_list_that_grows_while_it_is_pending_takes_a_larger_buffer(room: int) 
 
 
 @each("length", [0, 1, 7, 8, 30, 63, 64, 65, 127, 128, 16383, 16384, 70_000])
-def test_values_and_keys_around_and_past_the_room(length: int) -> None:
+def test_values_and_keys_near_and_beyond_the_buffer_size_are_merged(length: int) -> None:
     """The length of a joined value, too, takes from one to three bytes; it is written in front when it is known."""
     for room in (0, 200):
         check([[(b"k", b"v" * length)], [(b"k", b"w" * length), (b"l", b"")]], room=room)
@@ -128,7 +128,7 @@ def test_values_are_not_looked_into_and_none_is_below_value_min() -> None:
     assert reference.decode_bytes_records(output(merge)) == [(b"k", b"\xff" * 9)]
 
 
-def test_an_iteration_that_was_left_goes_on_with_the_pending_list() -> None:
+def test_an_abandoned_iteration_resumes_with_the_pending_list() -> None:
     runs = [[(b"a%03d" % i, b"v" * 40) for i in range(50)] + [(b"b", b"<%d>" % run * 50)] for run in range(9)]
     merge = Merge([blocks_of(run, 4) for run in runs], "records", room=ROOM_MIN, kind="posting")
     found = b""
@@ -201,7 +201,7 @@ def test_encode_record_equals_the_reference(key: bytes, value: int) -> None:
 
 @each("value", [0, 1, -1, 63, 64, -64, -65, 2**63 - 1, -(2**63)])
 @each("length", [0, 127, 128, 16384])
-def test_encode_record_at_the_edges(length: int, value: int) -> None:
+def test_encode_record_matches_the_reference_at_the_limits(length: int, value: int) -> None:
     assert encode_record(b"k" * length, value) == reference.encode_record(b"k" * length, value)
     with pytest.raises(OverflowError):
         encode_record(b"k", value + (2**64 if value >= 0 else -(2**64)))

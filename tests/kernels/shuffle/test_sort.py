@@ -47,7 +47,7 @@ def shuffled(keys: list[bytes]) -> list[bytes]:
 
 @each("size", SIZES)
 @each("distinct", [1, 2, 10, 10**9])
-def test_sizes_with_few_and_many_duplicates(size: int, distinct: int) -> None:
+def test_inputs_of_any_size_sort_with_few_or_many_duplicates(size: int, distinct: int) -> None:
     draw = random.Random(size)
     words = [draw.randbytes(draw.randrange(20)) for _ in range(min(distinct, size))]
     check([draw.choice(words) for _ in range(size)])
@@ -60,13 +60,13 @@ def test_equal_keys_keep_their_order(size: int, length: int) -> None:
 
 
 @each("order", [1, -1])
-def test_keys_that_are_sorted_already_either_way(order: int) -> None:
+def test_presorted_and_reversed_keys_are_sorted(order: int) -> None:
     check([b"%07d" % i for i in range(3000)][::order])
     check([b"the same head %07d" % i for i in range(3000)][::order])
 
 
 @each("length", range(201))
-def test_shared_prefix_of_every_length(length: int) -> None:
+def test_keys_with_a_shared_prefix_of_any_length_are_sorted(length: int) -> None:
     """Groups of SMALL and of more, behind a head of any length past the depth where merging begins."""
     draw = random.Random(length)
     head = draw.randbytes(length)
@@ -76,21 +76,21 @@ def test_shared_prefix_of_every_length(length: int) -> None:
 
 
 @each("byte", [b"\0", b"a", b"\xff"])
-def test_keys_that_are_prefixes_of_each_other(byte: bytes) -> None:
+def test_keys_that_are_prefixes_of_each_other_are_sorted(byte: bytes) -> None:
     """For NUL this is the order of keys that a zero-padded word alone could not tell apart."""
     check(shuffled([byte * length for length in range(2 * DEPTH_MAX)]))
     check(shuffled([byte * length for length in range(20)] * 30))
     check(shuffled([b"k" * 6 + byte * length for length in range(6)] * 30))
 
 
-def test_every_byte_value_at_every_position_of_two_words() -> None:
+def test_keys_with_any_byte_at_any_position_of_two_words_are_sorted() -> None:
     for position in range(2 * WORD + 2):
         check(shuffled([b"m" * position + bytes([value]) + b"m" * 3 for value in range(256)] * 2))
 
 
 @each("depth", [DEPTH_MAX - WORD, DEPTH_MAX - 1, DEPTH_MAX, DEPTH_MAX + 1, DEPTH_MAX + WORD, 5000])
 @each("size", [SMALL, SMALL + 1, 127, 128, 129, 1000])
-def test_merge_sort_behind_the_deepest_prefix(depth: int, size: int) -> None:
+def test_the_merge_sort_fallback_for_deep_prefixes_is_stable(depth: int, size: int) -> None:
     """Every width of its passes, odd rests included, and few distinct keys so that stability shows."""
     draw = random.Random(size)
     check([b"d" * depth + draw.randbytes(1) * draw.randrange(3) for _ in range(size)])
@@ -103,7 +103,7 @@ def test_groups_of_different_depths_do_not_disturb_each_other() -> None:
 
 
 @each("length", [65534, 65535, 65536])
-def test_keys_whose_length_stands_before_their_bytes(length: int) -> None:
+def test_very_long_length_prefixed_keys_are_sorted(length: int) -> None:
     """From 65535 bytes on, a reference keeps the length in memory (MR_REF_LONG)."""
     head = b"z" * (length - 1)
     check(shuffled([head + bytes([tail]) for tail in range(30)] + [head, head + b"\x05!"] * 2))
@@ -117,15 +117,15 @@ keys = st.lists(pieces, max_size=5).map(b"".join)
 
 
 @given(st.lists(keys, max_size=200))
-def test_any_keys_of_few_pieces(some: list[bytes]) -> None:
+def test_random_keys_built_from_few_pieces_are_sorted(some: list[bytes]) -> None:
     check(some)
 
 
 @given(st.lists(keys, min_size=1, max_size=12), st.integers(SMALL + 1, 300), st.randoms(use_true_random=False))
-def test_any_few_keys_many_times(some: list[bytes], size: int, draw: random.Random) -> None:
+def test_heavily_repeated_keys_are_sorted(some: list[bytes], size: int, draw: random.Random) -> None:
     check([draw.choice(some) for _ in range(size)])
 
 
 @given(st.lists(st.binary(max_size=20), max_size=100))
-def test_any_bytes(some: list[bytes]) -> None:
+def test_arbitrary_byte_keys_are_sorted(some: list[bytes]) -> None:
     check(some)

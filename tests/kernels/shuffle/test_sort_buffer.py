@@ -174,7 +174,9 @@ def test_tokens_of_every_length_are_sorted_and_added_in_their_partition(
 @each_lower
 @each_tokenizer
 @each("off", [-17, -16, -15, -8, -1, 0, 1])
-def test_tokens_around_the_border_of_blocks_and_at_the_end(level: str, tokenizer: str, lower: bool, off: int) -> None:
+def test_tokens_at_block_boundaries_and_at_the_end_are_counted(
+    level: str, tokenizer: str, lower: bool, off: int
+) -> None:
     """A token at the end, or one that crosses blocks, is copied apart, so as not to read past the end."""
     spills = Spills(1 << 20, tokenizer=tokenizer, lower=lower)
     for length in [*LENGTHS, KEY_MAX, KEY_MAX + 1]:
@@ -189,7 +191,7 @@ def test_tokens_around_the_border_of_blocks_and_at_the_end(level: str, tokenizer
 
 @each_tokenizer
 @each("window", [1, 2, 3, 7, 16, 64, BLOCK - 1, BLOCK, BLOCK + 1, 3 * BLOCK])
-def test_windows_of_any_size_are_as_one(level: str, tokenizer: str, window: int) -> None:
+def test_the_window_size_does_not_affect_the_counts(level: str, tokenizer: str, window: int) -> None:
     data = MIXED * (3 if window < 64 else 200) + b"h" * (2 * window + 1) + MIXED
     spills = Spills(2 << 20, tokenizer=tokenizer)
     spills.feed(data, window)
@@ -228,7 +230,7 @@ def test_a_table_larger_than_the_buffer_is_taken_in_many_calls() -> None:
         assert spills.found() == added(expected, partitions, splitters)
 
 
-def test_a_key_larger_than_the_whole_buffer_is_an_error_that_the_next_table_does_not_feel() -> None:
+def test_a_key_larger_than_the_buffer_fails_without_affecting_the_next_table() -> None:
     spills = Spills(bytes_min(1))
     table = table_of(b"a b c " + b"k" * (1 << 20))
     with pytest.raises(MemoryError, match="a key needs 1052672 bytes"):
@@ -263,7 +265,7 @@ def documents_and_their_postings() -> tuple[list[tuple[int, bytes]], list[tuple[
 @pytest.mark.slow
 @each("bytes_max", [bytes_min(7), 32 << 20])
 @each_way
-def test_postings_of_many_documents_and_a_document_in_pieces(
+def test_postings_of_many_or_split_documents_match_the_reference(
     partitions: int, splitters: list[bytes] | None, bytes_max: int
 ) -> None:
     """A document's table may be taken in pieces: then it stands twice in a list, or once where a run has both."""
@@ -305,7 +307,7 @@ def many_words_added(partitions: int, splitters: tuple[bytes, ...] | None) -> li
 
 
 @pytest.mark.slow
-def test_a_hot_key_is_spilled_alone_and_the_others_go_on_filling() -> None:
+def test_a_hot_key_is_spilled_alone_and_the_others_continue_filling() -> None:
     draw = random.Random(3)
     rare = random_words(40_000, [5, 9, 20], seed=3)
     data = b" ".join(b"hottest" if draw.random() < 0.9 else draw.choice(rare) for _ in range(400_000))
@@ -364,7 +366,7 @@ SAMPLES = {
 
 
 @each("partitions", [1, 3])
-def test_any_ranges_give_the_same_and_may_be_chosen_anew_of_an_empty_buffer(partitions: int) -> None:
+def test_ranges_do_not_affect_results_and_can_change_when_the_buffer_is_empty(partitions: int) -> None:
     spills = Spills(6 << 20, partitions)
     text = random_words(2000, [*LENGTHS, 3], seed=13) + SAMPLES["equal words"][::3] + SAMPLES["the same two bytes"][::5]
     data = b" ".join(text + SAMPLES["edges"])
@@ -377,7 +379,7 @@ def test_any_ranges_give_the_same_and_may_be_chosen_anew_of_an_empty_buffer(part
             assert spills.found() == [[(key, 2 * count) for key, count in part] for part in expected]
 
 
-def test_ranges_stand_while_the_buffer_holds_records() -> None:
+def test_ranges_are_fixed_while_the_buffer_holds_records() -> None:
     spills = Spills(6 << 20)
     low = table_of(b" ".join(b"a%d" % i for i in range(9000)))
     high = table_of(b" ".join(random_words(9000, LENGTHS)))
@@ -391,7 +393,7 @@ def test_ranges_stand_while_the_buffer_holds_records() -> None:
 
 
 @each("bytes_max", [bytes_min(4096), 2 * bytes_min(4096)])
-def test_as_many_as_4096_partitions(bytes_max: int) -> None:
+def test_the_buffer_supports_4096_partitions(bytes_max: int) -> None:
     tokens = random_words(30_000, LENGTHS, seed=15)
     data = b" ".join(tokens)
     spills = Spills(bytes_max, 4096)
@@ -407,7 +409,7 @@ tokens_drawn = st.lists(st.lists(pieces, min_size=1, max_size=3).map(b"".join), 
 
 @given(tokens=tokens_drawn, more=tokens_drawn, cuts=tokens_drawn, by_range=st.booleans(), partitions=st.integers(1, 5))
 @settings(max_examples=60, deadline=None)
-def test_any_tokens_in_any_partitions_and_ranges(
+def test_arbitrary_tokens_are_counted_in_any_partitions_and_ranges(
     tokens: list[bytes], more: list[bytes], cuts: list[bytes], by_range: bool, partitions: int
 ) -> None:
     splitters = sorted(set(cuts)) if by_range else None

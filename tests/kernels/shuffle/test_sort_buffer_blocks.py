@@ -63,7 +63,7 @@ def check_range(data: bytes, splitters: list[bytes]) -> None:
         assert pairs_of(buffer) == reference.radix(((key, 1) for key in data.split()), sum, 1, splitters)
 
 
-def test_partitions_by_range_with_splitters_around_every_kind_of_key() -> None:
+def test_range_partitions_are_correct_for_splitters_near_every_kind_of_key() -> None:
     data = b" ".join(KEYS)
     draw = random.Random(6)
     for count in (0, 1, 2, 3, 50, 2000):
@@ -81,7 +81,7 @@ some_keys = st.lists(st.lists(pieces, min_size=1, max_size=3).map(b"".join), max
 
 
 @given(tokens=some_keys, splitters=some_keys)
-def test_partitions_by_any_range(tokens: list[bytes], splitters: list[bytes]) -> None:
+def test_range_partitions_are_correct_for_arbitrary_splitters(tokens: list[bytes], splitters: list[bytes]) -> None:
     check_range(b" ".join(tokens), sorted(set(splitters)))
 
 
@@ -155,7 +155,7 @@ def test_blocks_that_were_left_are_not_lost_in_silence(splitters: list[bytes] | 
     assert [part for part in pairs_of(buffer) if part] == [[(b"anew", 1)]]
 
 
-def test_what_holds_records_is_not_released() -> None:
+def test_a_buffer_that_holds_records_cannot_be_released() -> None:
     buffer = filled(b"a b")
     with pytest.raises(ValueError, match="holds records"):
         buffer.release()
@@ -195,7 +195,7 @@ def test_memory_stays_inside_the_limit(partitions: int, kind: str) -> None:
         assert buffer.memory_bytes <= bytes_max
 
 
-def test_arguments_that_make_no_sense_are_refused() -> None:
+def test_invalid_sort_buffer_arguments_are_refused() -> None:
     with pytest.raises(ValueError, match="at least 1"):
         SortBuffer(1 << 20, 0)
     with pytest.raises(OverflowError):

@@ -44,7 +44,7 @@ def counts(data: bytes, tokenizer: str, lower: bool = False, partitions: int = 1
 
 
 @each_tokenizer
-def test_no_text_and_no_tokens(level: str, tokenizer: str) -> None:
+def test_text_without_tokens_leaves_the_buffer_empty(level: str, tokenizer: str) -> None:
     buffer = SortBuffer(8 << 20, 3, tokenizer=tokenizer)
     for data in (b"", b" ", b"\n", b"\n" * (2 * BLOCK + 1), b" \t\r\n\v\f"):
         assert buffer.feed(data, 0, len(data), True) == len(data)
@@ -55,7 +55,7 @@ def test_no_text_and_no_tokens(level: str, tokenizer: str) -> None:
 
 
 @each_tokenizer
-def test_two_windows_cut_anywhere_are_as_one(level: str, tokenizer: str) -> None:
+def test_text_cut_anywhere_into_two_windows_gives_the_same_counts(level: str, tokenizer: str) -> None:
     buffer = SortBuffer(1 << 20, 2, tokenizer=tokenizer)
     expected = counts(MIXED, tokenizer, partitions=2)
     for cut in range(len(MIXED) + 1):

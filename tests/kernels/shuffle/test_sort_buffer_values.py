@@ -94,7 +94,7 @@ some_values = st.integers() | st.binary(max_size=3) | st.sampled_from([b"v" * 12
 
 
 @given(st.lists(st.tuples(keys, some_values), max_size=40), st.integers(1, 5))
-def test_values_of_any_pairs_by_hash_and_by_range(pairs: list[Pair], partitions: int) -> None:
+def test_arbitrary_pairs_are_partitioned_by_hash_and_by_range(pairs: list[Pair], partitions: int) -> None:
     assert Sorter(partitions=partitions).take(pairs).parts() == expected(pairs, partitions)
     splitters = [b"", b"a" * 7, b"b"][: partitions - 1]
     assert Sorter(splitters=splitters).take(pairs).parts() == expected(pairs, 1, splitters)
@@ -130,7 +130,7 @@ def test_more_records_than_are_sorted_at_once_make_several_runs_in_order() -> No
 
 
 @each("size", [REF_LONG - 1, REF_LONG, REF_LONG + 1, 200_000])
-def test_long_keys(size: int) -> None:
+def test_pairs_with_long_keys_are_sorted(size: int) -> None:
     pairs = [(b"k" * size + tail, value) for value in range(3) for tail in (b"", b"a", b"b")] + [(b"k", 7)]
     assert Sorter(8 << 20).take(pairs).parts() == expected(pairs)
 
@@ -155,7 +155,7 @@ def test_long_keys(size: int) -> None:
         500_000,
     ],
 )
-def test_values_of_all_sizes(size: int) -> None:
+def test_values_of_all_sizes_survive_sorting(size: int) -> None:
     pairs = [(b"k%d" % (i % 2), b"%d" % i + b"v" * size) for i in range(5)] + [(b"k0", 1)]
     assert Sorter(8 << 20).take(pairs).parts() == expected(pairs)
 

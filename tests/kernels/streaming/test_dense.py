@@ -58,7 +58,7 @@ ROWS = st.lists(st.tuples(st.integers(-9, 9), st.none() | FLOATS, st.none() | TE
 
 
 @given(ROWS, ROWS)
-def test_groups_of_one_table_and_of_two(rows, others):
+def test_dense_tables_give_correct_groups_alone_and_merged(rows, others):
     states = States(KINDS)
     table, other, joined = [DenseTable(0, states, first, 30) for first in (-10, -20, -30)]
     for made, held in ((table, rows), (other, others)):
@@ -73,7 +73,7 @@ def test_groups_of_one_table_and_of_two(rows, others):
 
 
 @pytest.mark.parametrize("count", [1, BATCH - 1, BATCH, BATCH + 1, 3 * BATCH])
-def test_as_many_groups_as_a_batch_has_rows_or_more(count):
+def test_a_dense_table_holds_a_batch_of_groups_or_more(count):
     rows = [(key, 0.5, "a") for key in range(count)] * 2
     random.Random(1).shuffle(rows)
     states = States(KINDS)
@@ -103,7 +103,7 @@ def test_a_table_that_cannot_take_all_groups_says_so():
 
 
 @given(st.lists(st.none() | st.integers(-70_000, 70_000) | st.integers(-(1 << 62), 1 << 62), max_size=50))
-def test_bounds_of_a_group_table(keys):
+def test_a_group_table_reports_its_key_count_and_bounds(keys):
     table = GroupTable([0], States(KINDS[:1]), 1 << 20)
     for columns in batches([(key, 0.0, "") for key in keys]):
         assert table.add(columns) == columns.rows
@@ -118,7 +118,7 @@ EVENTS = st.lists(st.lists(st.tuples(st.integers(0, 24), st.integers(0, 3)), min
 
 
 @given(EVENTS, st.integers(0, 9), st.sampled_from([-1, 6]), st.booleans())
-def test_rows_of_two_panes(events, disorder, future, has_older):
+def test_rows_are_aggregated_into_two_adjacent_panes(events, disorder, future, has_older):
     """Panes begin at 0 and 10, and are windows themselves. Batches that are not that simple are left to others."""
     clock, other = [Clock(TYPES, 0, disorder=disorder, future=future) for _ in range(2)]
     states = States(KINDS[:2])

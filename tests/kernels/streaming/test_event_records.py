@@ -106,7 +106,7 @@ def test_rows_up_to_their_watermark_are_late():
     assert writer.late == 4
 
 
-def test_batches_of_one_position_go_on_counting():
+def test_batches_of_one_position_continue_counting():
     writer = writer_of([])
     keys = [key for position in (7, 7, 9) for key, _ in written(writer, [], [(0, -1)] * 2, position)[0]]
     places = [(7, 0), (7, 1), (7, 2), (7, 3), (9, 0), (9, 1)]

@@ -199,7 +199,7 @@ def test_state_without_a_ttl_lasts_from_the_first_time_to_the_last():
     assert found == [(EVENT_MAX, [datetime.datetime.min, datetime.datetime.max]), (EVENT_MAX, [EPOCH])]
 
 
-def test_timers_fire_behind_the_rows_of_their_time_and_past_ones_at_once():
+def test_timers_fire_after_the_rows_of_their_time_and_past_ones_at_once():
     def on_row(key, row, ctx):
         yield key
         if key == 1:

@@ -66,7 +66,7 @@ def test_keys_are_those_of_single_rows(count):
         ((None, WHEN, "z", DAY, 1, True), "no window"),
     ],
 )
-def test_where_rows_end(row, why):
+def test_reading_stops_at_the_first_unsuitable_row(row, why):
     found, taken, _ = read([*rows_of(5), row, *rows_of(1)])
     assert taken == len(found) == (0 if row[0] is None else 5), why
 
@@ -78,7 +78,7 @@ def test_nulls_come_first():
     assert [found.key(at) for at in range(3)] == keys_of(rows) == sorted(keys_of(rows))
 
 
-def test_what_is_not_there():
+def test_a_missing_row_or_column_is_an_index_error():
     found, _, _ = read(rows_of(2))
     for ask in (found.key, found.span):
         with pytest.raises(IndexError, match="row 2 of 2"):

@@ -47,7 +47,7 @@ def placed(rows, disorder=5):
 
 
 @given(ROWS, st.integers(1, 60))
-def test_what_is_new_comes_out(rows, within):
+def test_only_rows_with_new_ids_are_emitted(rows, within):
     clock, _ = clock_of(within)
     events = [("", None if None in found else found, time, mark) for (time, found), mark in placed(rows)]
     kinds = seen(events, within)
@@ -85,7 +85,7 @@ def test_ids_that_do_not_fit_the_memory_are_known_all_the_same(memory):
     assert bool(stored) == (memory < 1 << 24) and len(clock.seen) < 20 * BATCH
 
 
-def test_too_little_memory_is_said():
+def test_insufficient_memory_is_reported():
     clock, _ = clock_of(1 << 40, 1, (1,), ("int", "int"))
     with pytest.raises(BudgetError, match=r"3,072 ids .* raise the executor's"):
         for columns in json_batches(list(story(random.Random(7), 5 * BATCH, 0, 9)), ("int", "int")):
@@ -122,7 +122,7 @@ def test_partitions_have_ids_of_their_own_and_changes_bring_them_back():
     assert found[b"a"] == found[b"b"] == list(range(100 * BATCH))
 
 
-def test_a_block_that_is_none_is_refused():
+def test_a_malformed_block_is_refused():
     ids = clock_of(5)[0].seen
     for size in (1, 25, BLOCK + 24):
         with pytest.raises(ValueError, match="not a valid size for a block of ids"):

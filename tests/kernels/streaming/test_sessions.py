@@ -93,7 +93,7 @@ TIMES = st.lists(st.tuples(st.integers(-9, 60), st.sampled_from(["a", "a\0", "a\
 
 
 @given(st.lists(TIMES, min_size=1, max_size=3), st.integers(1, 12), st.integers(0, 20), st.integers(0, 20))
-def test_sessions_of_partitions(partitions, gap, grace, disorder):
+def test_sessions_across_partitions_match_the_reference(partitions, gap, grace, disorder):
     events = story_of({str(at): one for at, one in enumerate(partitions)}, disorder)
     numbers = {(one.partition, one.position): at for at, one in enumerate(sorted(events, key=lambda one: one[1:3]))}
     tasks = [
@@ -104,7 +104,7 @@ def test_sessions_of_partitions(partitions, gap, grace, disorder):
 
 
 @pytest.mark.parametrize(("distance", "count"), [(10, 1), (11, 2)])
-def test_the_border_of_a_gap(distance, count):
+def test_sessions_split_exactly_at_the_gap(distance, count):
     for start in (-15, 0, 5, 19):  # the rows are in one cell, in neighbours, or in two with another between them
         rows = [("a", 1, start, -(1 << 63)), ("a", 2, start + distance, -(1 << 63))]
         assert len(sessions_of(pieces_of([rows], 10), 10)[0]) == count
@@ -129,7 +129,7 @@ def test_rows_whose_session_is_not_decided_need_memory():
         sessions_of(blocks, 10, memory=100_000)
 
 
-def test_what_cannot_be():
+def test_invalid_session_arguments_are_refused():
     buffer = SortBuffer(1 << 20, kind="values")
     for make in (
         lambda: Pieces(("int", "string"), (0, 1), (), 1),

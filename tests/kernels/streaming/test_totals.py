@@ -52,7 +52,7 @@ def test_small_sums_are_kept_and_not_given():
     ]
 
 
-def test_what_does_not_fit_is_left():
+def test_records_that_do_not_fit_are_left_unconsumed():
     totals = Totals(1 << 18)
     held = {}
     draw = random.Random(3)

@@ -64,7 +64,7 @@ def windows(rows, layout, grace):
     st.integers(0, 12),
     st.integers(0, 20),
 )
-def test_rows_in_their_windows(times, disorder, future, size, every, offset, grace):
+def test_rows_are_assigned_to_their_windows(times, disorder, future, size, every, offset, grace):
     size = max(size, every)
     clock = Clock(TYPES, 0, 1, 1, -1 if disorder is None else disorder, -1 if future is None else future)
     made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), size, every, offset, grace)
@@ -81,7 +81,7 @@ def test_rows_in_their_windows(times, disorder, future, size, every, offset, gra
     assert (found, made.late) == windows(wanted, Lattice(size, every, offset), grace)
 
 
-def test_what_is_late_does_not_depend_on_how_many_rows_come_at_once():
+def test_lateness_does_not_depend_on_the_batch_size():
     draw = random.Random(1)
     found = []
     times = [(2 * at - draw.choice((0, 0, 5, 900)), "") for at in range(3 * BATCH)]
@@ -99,7 +99,7 @@ def test_what_is_late_does_not_depend_on_how_many_rows_come_at_once():
 
 
 @given(TIMES, st.integers(1, 12), st.integers(1, 12), st.integers(0, 20), st.integers(0, 30))
-def test_windows_that_were_closed_before_their_row(times, size, every, disorder, grace):
+def test_closed_mode_gives_the_windows_that_a_late_row_missed(times, size, every, disorder, grace):
     size = max(size, every)
     rows = clocked(times, disorder, None)[0]
     made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), size, every, 0, grace, closed=True)
@@ -136,7 +136,7 @@ def shift_at(time):
 
 
 @pytest.mark.parametrize("kind", [(1, 0), (2, DAY // 5), (1, 1, 0, 0), (5, 2, 1, -DAY)])
-def test_rows_in_calendar_days_and_months(kind, monkeypatch):
+def test_rows_are_assigned_to_calendar_days_and_months(kind, monkeypatch):
     monkeypatch.setattr(calendar_days, "BLOCKS_MAX", 3)
     draw = random.Random(7)
     behind = (3 if len(kind) == 2 else 150) * DAY
@@ -163,7 +163,7 @@ def count_of(columns, at):
     return [(one - start) // datetime.timedelta(microseconds=1) for one in columns.values(at)]
 
 
-def test_a_row_in_more_windows_than_a_batch_has_rows():
+def test_a_row_may_be_in_more_windows_than_a_batch_has_rows():
     columns = next(json_batches([(5, "a"), (7, "b")], TYPES))
     made = Windows((*TYPES, "int", "int"), (2, 3), (0, 1), BATCH + 10, 1)
     found = [(batch.rows, batch.values(1)[0]) for batch in made.run(Clock(TYPES, 0).run(columns))]
@@ -181,7 +181,7 @@ def test_a_row_in_more_windows_than_a_batch_has_rows():
         ("timestamp", (1, 1), ["1970-01-01T00:00:01"], [1_000_000]),
     ],
 )
-def test_units(kind, unit, values, times):
+def test_the_clock_converts_time_units(kind, unit, values, times):
     columns = next(json_batches([(value,) for value in values], (kind,)))
     assert Clock((kind,), 0, *unit).run(columns).values(1) == times
 
@@ -195,7 +195,7 @@ def test_a_clock_begins_anew_with_each_file():
     assert clock.run(columns).values(3) == [TIME_MIN, 49]
 
 
-def test_what_cannot_be():
+def test_invalid_clock_and_window_arguments_are_refused():
     for make in (
         lambda: Clock(("string",), 0),
         lambda: Clock(("int",), 1),

@@ -25,7 +25,7 @@ def tricky_texts(count):
     return ["".join(chance.choices([*TRICKY, "plain ASCII " * 2], k=chance.randrange(9))) for _ in range(count)]
 
 
-def test_each_character_and_its_decomposition(form):
+def test_each_character_normalizes_as_in_unicodedata(form):
     if int(unicodedata.unidata_version.partition(".")[0]) > 16:
         pytest.skip("Python knows characters that are newer than Unicode 16.0")
     known = [chr(point) for point in range(0x30000) if unicodedata.category(chr(point)) != "Cn"]
@@ -33,19 +33,19 @@ def test_each_character_and_its_decomposition(form):
         assert normalize(text, form).split(" ") == unicodedata.normalize(form, text).split(" ")
 
 
-def test_sequences(form):
+def test_tricky_sequences_normalize_as_in_unicodedata(form):
     texts = tricky_texts(10_000)
     assert [normalize(text, form) for text in texts] == [unicodedata.normalize(form, text) for text in texts]
 
 
-def test_any_number_of_marks_on_a_letter(form):
+def test_a_letter_with_any_number_of_marks_is_normalized(form):
     text = "a" + "".join(random.Random(1).choices("\u0301\u0304\u0323\u0327\u0334", k=300))
     assert normalize(text, form) == unicodedata.normalize(form, text)
     count = 200_000  # an insertion sort would take minutes
     assert normalize("x" + "\u0301\u0323" * count, form) == "x" + "\u0323" * count + "\u0301" * count
 
 
-def test_a_column(form):
+def test_both_tiers_normalize_a_column_as_in_unicodedata(form):
     texts = [text.replace("\ud800", "") for text in tricky_texts(2000)] + ["\ufdfa" * 20_000]
     rows = [{"s": text} for text in (None, *texts)]
     wanted = [None, *[unicodedata.normalize(form, text) for text in texts]]

@@ -30,7 +30,7 @@ def test_a_counter_has_its_eight_bytes_and_no_others() -> None:
         assert counters(shared, 3) == [0, INT64_MAX - 2, expected]
 
 
-def test_a_sum_below_a_limit() -> None:
+def test_an_atomic_add_succeeds_only_within_its_limit() -> None:
     shared = bytearray(16)
     added = ((5, 9, 5), (4, 9, 9), (1, 9, -1), (0, 9, 9), (0, 8, -1), (INT64_MAX, INT64_MAX, -1), (1, INT64_MAX, 10))
     for delta, limit, expected in added:
@@ -85,7 +85,7 @@ def test_a_file_in_memory_keeps_its_bytes_and_is_not_inherited():
         assert (os.pread(file.fileno(), 9, 1), os.get_inheritable(file.fileno())) == (b"bc", False)
 
 
-def test_only_the_process_that_is_meant_gets_a_signal_and_its_descriptor_tells_of_its_end():
+def test_a_process_descriptor_signals_only_its_process_and_reports_its_exit():
     with subprocess.Popen(["cat"], stdin=subprocess.PIPE) as child, open(pidfd_open(child.pid), "rb") as watch:
         signal_if(child.pid, signal.SIGKILL, lambda: False)
         signal_if(child.pid, signal.SIGTERM, lambda: True)

@@ -53,7 +53,7 @@ def random_text(rng, size):
 
 
 @each_path
-def test_one_literal(path):
+def test_the_literal_finder_agrees_with_the_reference(path):
     rng = random.Random(1)
     with cpu.forced(path):
         for size in SIZES * 3:
@@ -63,7 +63,7 @@ def test_one_literal(path):
 
 
 @each_path
-def test_sequences_with_any_probes(path):
+def test_the_sequence_finder_agrees_with_the_reference_for_any_probes(path):
     rng = random.Random(2)
     inside = [*map(set_of, [b"a", b"a", b"b", b"ab", b"aA", b"\xe9 ", b"\0"]), ALL & ~LF, ALL & ~LF & ~set_of(b"b")]
     around = [ALL, ALL, LF, ALL & ~set_of(b"ab"), set_of(b"a")]
@@ -79,13 +79,13 @@ def test_sequences_with_any_probes(path):
 
 @each_path
 @pytest.mark.parametrize("length", [127, 128, 129])
-def test_the_longest_sequence(path, length):
+def test_a_sequence_of_the_maximum_length_is_matched_exactly(path, length):
     with cpu.forced(path):
         finder = SequenceFinder([(LF, *[set_of(b"a")] * 128, LF)])
     assert found(finder, (b"a" * length + b"\n") * 3)[0] == (3 if length == 128 else 0)
 
 
-def test_a_trie_of_literals_that_overlap():
+def test_a_trie_of_overlapping_literals_agrees_with_the_reference():
     rng = random.Random(3)
     around = [ALL, ALL, LF, ALL & ~set_of(b"ab")]
     for size in SIZES * 6:
@@ -99,7 +99,7 @@ def test_a_trie_of_literals_that_overlap():
         assert found(finder, text) == reference([(before, *map(sets.get, one), after) for one in literals], text)
 
 
-def test_tables_for_one_or_more_a():
+def test_the_dfa_finder_matches_runs_of_a_letter_with_handwritten_tables():
     classes = [LF, set_of(b"a"), ALL & ~LF & ~set_of(b"a")]
     dead = [(0, False)] * 3
     anywhere = Dfa(classes, [1] * 3, [dead, [(0, False), (2, False), (1, False)], [(0, True), (2, True), (1, True)]])
@@ -124,6 +124,6 @@ def test_tables_for_one_or_more_a():
         lambda: Dfa([LF, ALL & ~LF], [1, 1], [[(0, False)] * 2, [(1, False)] * 2]),
     ],
 )
-def test_what_would_lead_outside_a_table_or_a_line_is_refused(make):
+def test_arguments_that_lead_outside_a_table_or_a_line_are_refused(make):
     with pytest.raises(ValueError):
         make()

@@ -27,6 +27,6 @@ def test_a_line_of_an_index_may_fill_several_batches():
 @pytest.mark.parametrize(
     ("text", "error"), [(b"\xff\t0\n", UnicodeError), (b"\n", ValueError), (b"a\t1\n", IndexError)]
 )
-def test_other_lines_are_refused(text, error):
+def test_malformed_lines_are_refused(text, error):
     with pytest.raises(error):
         rows(text, False, [b"only"])

@@ -42,7 +42,7 @@ def test_context_in_earlier_records_is_printed_when_they_are_passed_again():
 
 
 @pytest.mark.parametrize("size", [OUTPUT_BYTES + change for change in (-40, -28, -27, -26, -25, -1, 0, 1)])
-def test_lines_around_the_size_of_the_buffer(size):
+def test_lines_around_the_buffer_size_are_printed_whole(size):
     printer = LinePrinter(shows_numbers=True)
     printer.begin_file(None, 9)
     line = b"x" * (size - 1) + b"\n"

@@ -51,7 +51,7 @@ def test_records_have_the_selected_lines_and_all_that_may_be_context():
         ]
 
 
-def test_a_full_list_ends_the_text():
+def test_a_search_stops_when_its_list_of_lines_is_full():
     search = LineSearch(3, is_bare=True)
     text = b"skipped\na\nb\na\na\nb\na"
     assert search.find(LiteralFinder(b"a"), text, 8, len(text), 1000) == 16
@@ -68,7 +68,7 @@ def test_a_full_list_ends_the_text():
         (WRAPPED, [b"a\n \nb", b"", b"\n\xe9\n_"]),
     ],
 )
-def test_gathered_lines(form, expected):
+def test_selected_lines_are_gathered_in_each_form(form, expected):
     data, offsets = listed(b"a b\n\n\xe9_").gather(b"a b\n\n\xe9_", form)
     assert [bytes(data[start:stop]) for start, stop in itertools.pairwise(offsets)] == expected
 
@@ -78,7 +78,7 @@ def test_every_byte_is_wrapped_unless_it_is_a_word_character():
     assert listed(text).gather(text, WRAPPED)[0] == re.sub(rb"\W", rb"\n\g<0>\n", text)
 
 
-def test_bits_keep_lines_or_groups_of_them():
+def test_a_bit_mask_selects_lines_or_groups_of_lines():
     text = b"".join(b"%d\n" % number for number in range(20))
     search = listed(text, is_bare=True)
     search.keep(bytes([0b1010010]), 3)
@@ -92,7 +92,7 @@ def test_bits_keep_lines_or_groups_of_them():
 
 
 @pytest.mark.parametrize(("form", "marked"), [(PLAIN, b"\nM \n\nb\n-"), (WRAPPED, b"\nM\nM\n \n\nM\n\nM\nb\nM\n\n-\n")])
-def test_marked_matches(form, marked):
+def test_marked_matches_are_written_one_per_line(form, marked):
     search = listed(b"M b-", is_bare=True)
     assert search.write_marked(b"M b-", form, marked, array.array("q", [0, len(marked)])) == b"M \nb\n"
     with pytest.raises(ValueError, match="offsets"):

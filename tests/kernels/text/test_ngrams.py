@@ -100,7 +100,7 @@ def check(data: bytes, *rule: object, room: int = ROOM) -> None:
         (b"\n\n\na", ("lines", 1, 1, False, 2), [b"a"]),
     ],
 )
-def test_what_is_an_ngram(level: str, data: bytes, rule: tuple, grams: list[bytes]) -> None:
+def test_example_texts_give_the_expected_ngrams(level: str, data: bytes, rule: tuple, grams: list[bytes]) -> None:
     assert reference.ngrams(data, *rule) == grams
     check(data, *rule)
 
@@ -109,7 +109,9 @@ def test_what_is_an_ngram(level: str, data: bytes, rule: tuple, grams: list[byte
 @each_tokenizer
 @each_range
 @each("newlines_break", [0, 1, 2])
-def test_sizes_around_lane_and_block(tokenizer: str, n_min: int, n_max: int, newlines_break: int) -> None:
+def test_ngrams_are_correct_at_sizes_around_a_lane_and_a_block(
+    tokenizer: str, n_min: int, n_max: int, newlines_break: int
+) -> None:
     rule = (tokenizer, n_min, n_max, True, newlines_break)
     for size in {0, 1, 2, 15, 16, 17, 2 * BLOCK + 1} | {unit + off for unit in (LANE, BLOCK) for off in (-1, 0, 1)}:
         for pattern in (b"Ab c\n", b"x ", b" x", b"x\n", b"\n", b"x", b"a\nb\n\n", b"word Another, longer_word. "):
@@ -124,7 +126,7 @@ def test_sizes_around_lane_and_block(tokenizer: str, n_min: int, n_max: int, new
 
 @each_tokenizer
 @each("lower", [False, True])
-def test_tokens_of_every_length_and_byte(level: str, tokenizer: str, lower: bool) -> None:
+def test_ngrams_are_correct_for_tokens_of_every_length_and_byte(level: str, tokenizer: str, lower: bool) -> None:
     """Tokens are copied in steps where there is room behind them, and exactly where there is not."""
     tokens = [b"Q" * length for length in range(1, 140)]
     tokens += [b"AZ" + bytes([value]) * 3 + b"az" for value in range(256)]
@@ -137,7 +139,7 @@ def test_tokens_of_every_length_and_byte(level: str, tokenizer: str, lower: bool
 
 @each("lower", [False, True])
 @each("length", [BLOCK - 1, BLOCK, BLOCK + 1, 200_000])
-def test_tokens_and_gaps_longer_than_blocks(level: str, length: int, lower: bool) -> None:
+def test_ngrams_are_correct_for_tokens_and_gaps_longer_than_a_block(level: str, length: int, lower: bool) -> None:
     long = (b"Long" * length)[:length]
     gaps = b"c d" + b" " * length + b"e f" + b"\n" * length + b" g"
     data = b" ".join([b"a", long, b"b", long, long[:-1], gaps])
@@ -147,7 +149,7 @@ def test_tokens_and_gaps_longer_than_blocks(level: str, length: int, lower: bool
     check(data, "lines", 1, 3, lower, 2)
 
 
-def test_as_many_tokens_as_blocks_can_hold_and_as_can_wait(level: str) -> None:
+def test_ngrams_are_correct_with_full_blocks_and_the_most_pending_tokens(level: str) -> None:
     data = b"x " * (3 * BLOCK)
     check(data, "whitespace", NGRAMS_MAX, NGRAMS_MAX)
     check(data[1:], "ascii", 1, 2)
@@ -200,7 +202,7 @@ def test_any_text_has_the_ngrams_of_the_reference(level: str, data: bytes, rule:
 @each_tokenizer
 @each_break
 @each(("n_min", "n_max"), [(1, 1), (2, 2), (1, 3), (4, 6)])
-def test_two_windows_cut_anywhere_are_one(
+def test_a_text_cut_into_two_windows_gives_the_same_ngrams(
     level: str, tokenizer: str, n_min: int, n_max: int, newlines_break: int
 ) -> None:
     rule = (tokenizer, n_min, n_max, False, newlines_break)
@@ -214,7 +216,7 @@ def test_two_windows_cut_anywhere_are_one(
 
 @each_tokenizer
 @each("window", [1, 2, 3, 7, 16, 64, BLOCK - 1, BLOCK, BLOCK + 1])
-def test_windows_of_any_size_are_one(level: str, tokenizer: str, window: int) -> None:
+def test_ngrams_do_not_depend_on_the_window_size(level: str, tokenizer: str, window: int) -> None:
     data = MIXED * (2 if window < 64 else 60) + b"i" * (2 * window + 1) + MIXED
     for rule in ((tokenizer, 1, 3), (tokenizer, 2, 2, True, 0), (tokenizer, 3, 3, False, 2)):
         assert expand_windows(NgramExpander(*rule), data, window) == expected(data, *rule)
@@ -222,7 +224,7 @@ def test_windows_of_any_size_are_one(level: str, tokenizer: str, window: int) ->
 
 @given(data=texts, rule=rules, cuts=st.lists(st.integers(0, 6000), max_size=5), room=st.integers(0, 100))
 @settings(max_examples=200)
-def test_windows_cut_anywhere_are_one(data: bytes, rule: tuple, cuts: list[int], room: int) -> None:
+def test_ngrams_do_not_depend_on_where_windows_are_cut(data: bytes, rule: tuple, cuts: list[int], room: int) -> None:
     expander = NgramExpander(*rule)
     at = 0
     found = b""
@@ -261,7 +263,7 @@ def test_a_token_waits_until_no_text_can_add_to_its_ngrams(
 
 @each_tokenizer
 @each("lower", [False, True])
-def test_any_room_is_enough_in_the_end(level: str, tokenizer: str, lower: bool) -> None:
+def test_ngrams_do_not_depend_on_the_output_buffer_size(level: str, tokenizer: str, lower: bool) -> None:
     for room in range(130):
         check(MIXED, tokenizer, 1, 3, lower, room=room)
 
@@ -280,7 +282,7 @@ def test_a_token_has_all_its_ngrams_written_or_none() -> None:
     assert (reached, out[:written], expander.want) == (len(data), whole + b"bb\nbb ccc\nccc\n", 0)
 
 
-def test_no_ngrams_need_no_room() -> None:
+def test_a_text_without_ngrams_needs_no_output_space() -> None:
     expander = NgramExpander("whitespace", 4, 4)
     assert expander.expand(b"a b c\nd e f", 0, 11, True, bytearray()) == (11, 0)
     assert expander.expand(b"", 0, 0, True, bytearray()) == (0, 0)

@@ -160,7 +160,7 @@ def test_encode_refuses_what_would_not_decode(pairs: list[Posting], error: type)
 
 # Text.
 @each("records", [0, 1, 2, 3])
-def test_a_few_records_in_any_room(records: int) -> None:
+def test_a_few_records_are_formatted_correctly_with_any_buffer_size(records: int) -> None:
     of_all = [[(0, 1)], [(0, 9), (1, 10), (3, COUNT_MAX)], [(2, 1)]]
     words = [b"", b"word", b"x" * 40]
     made = [(word, encode(pairs)) for word, pairs in zip(words, of_all, strict=True)]
@@ -168,7 +168,7 @@ def test_a_few_records_in_any_room(records: int) -> None:
 
 
 @each("length", [*range(35), 47, 48, 62, 63, 64, 65, 66, 95, 96, 97, 128, 1000])
-def test_paths_and_words_around_the_stores_that_copy_them(length: int) -> None:
+def test_paths_and_words_of_lengths_around_the_copy_width_are_formatted_correctly(length: int) -> None:
     """Neighbours of every length: what one store writes too much the next must cover, and nothing past the room."""
     paths = [bytes([65 + i]) * (length + i % 3) for i in range(6)]
     word = b"w" * length
@@ -194,7 +194,7 @@ def test_any_records_equal_the_reference(
     check_text(records, paths, [room])
 
 
-def test_a_line_much_longer_than_the_room() -> None:
+def test_a_line_much_longer_than_the_buffer_is_formatted_correctly() -> None:
     draw = random.Random(3)
     paths = [draw.randbytes(draw.randrange(1, 100)) for _ in range(30_000)]
     pairs = [(document, draw.choice([1, 5, 12, 10**9])) for document in range(30_000)]
@@ -208,7 +208,7 @@ def test_a_document_cut_into_more_splits_than_a_call_reads_is_still_one() -> Non
     assert text_of([block_of([(b"w", value)])], [b"p"], True) == b"w\tp:%d\n" % (2 * A_CALL + 99)
 
 
-def test_the_sum_is_one_wherever_the_room_ends_in_front_of_it() -> None:
+def test_counts_of_a_document_are_summed_wherever_the_buffer_ends() -> None:
     value = encode([(0, 60), (1, 70)]) + encode([(1, 29)]) + encode([(1, 1), (2, 5)])
     check_text([(b"word", value)], [b"one", b"two", b"three"], range(1, 40))
 

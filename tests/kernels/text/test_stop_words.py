@@ -67,7 +67,7 @@ def test_tokens_that_are_no_stop_words_come_out_by_line(tokenizer, lower, marks)
 
 
 @pytest.mark.parametrize("room", [0, 21, 1000])
-def test_lines_keep_their_empty_ones(room):
+def test_the_lines_tokenizer_keeps_empty_lines(room):
     assert expanded(StopExpander("lines", [b"a", b""]), b"a\n\nb c\n\n\na\nd", 3, room) == b"\nb c\n\n\nd\n"
 
 

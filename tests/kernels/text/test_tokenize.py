@@ -51,7 +51,7 @@ def check(data: bytes, tokenizer: str) -> None:
 
 @each_tokenizer
 @each("size", BORDER_SIZES)
-def test_sizes_around_lane_and_block(level: str, tokenizer: str, size: int) -> None:
+def test_tokens_are_correct_at_sizes_around_a_lane_and_a_block(level: str, tokenizer: str, size: int) -> None:
     check(b"x" * size, tokenizer)
     check(b" " * size, tokenizer)
     check((b"ab c\n" * (size // 5 + 1))[:size], tokenizer)
@@ -63,7 +63,7 @@ def test_sizes_around_lane_and_block(level: str, tokenizer: str, size: int) -> N
 
 @pytest.mark.sampled(3)
 @each("size", BORDER_SIZES)
-def test_lines_at_sizes_around_lane_and_block(level: str, size: int) -> None:
+def test_lines_are_correct_at_sizes_around_a_lane_and_a_block(level: str, size: int) -> None:
     check(b"\n" * size, "lines")  # the most borders that there can be: every byte is an empty line
     check(b"x\n" * (size // 2) + b"x" * (size % 2), "lines")
     check((b"\nx" * (size // 2 + 1))[:size], "lines")
@@ -76,14 +76,14 @@ def test_lines_at_sizes_around_lane_and_block(level: str, size: int) -> None:
 
 
 @each("empty", range(LANE + 1))
-def test_lanes_with_any_number_of_empty_lines(level: str, empty: int) -> None:
+def test_a_lane_may_hold_any_number_of_empty_lines(level: str, empty: int) -> None:
     """Indices are written eight, or half a lane, at a time."""
     lane = b"\n" * empty + b"x" * (LANE - empty)
     for data in (lane, lane[::-1], lane * 2, lane[::-1] * 2, b"y" * (BLOCK - LANE) + lane + lane[::-1], lane * LANE):
         check(data, "lines")
 
 
-def test_what_is_a_line(level: str) -> None:
+def test_example_texts_give_the_expected_lines(level: str) -> None:
     for data, lines in (
         (b"", []),
         (b"\n", [b""]),
@@ -100,7 +100,7 @@ def test_what_is_a_line(level: str) -> None:
 
 
 @each_tokenizer
-def test_every_byte_value(level: str, tokenizer: str) -> None:
+def test_every_byte_value_is_classified_as_by_the_reference(level: str, tokenizer: str) -> None:
     for value in range(256):
         byte = bytes([value])
         token = reference.tokenize(byte, tokenizer) == [byte]
@@ -115,7 +115,7 @@ def test_every_byte_value(level: str, tokenizer: str) -> None:
 
 @pytest.mark.sampled(3)
 @each_tokenizer
-def test_token_and_separator_runs_across_lanes_and_blocks(level: str, tokenizer: str) -> None:
+def test_tokens_and_separators_may_span_lanes_and_blocks(level: str, tokenizer: str) -> None:
     for border in (LANE, BLOCK, 2 * BLOCK):
         for before in (0, 1, 2, 63):
             for length in (1, 2, 3, LANE, LANE + 1, BLOCK, BLOCK + 1, 2 * BLOCK + 1):
@@ -126,14 +126,14 @@ def test_token_and_separator_runs_across_lanes_and_blocks(level: str, tokenizer:
                     check(run.translate(bytes.maketrans(separator + b"x", b"x" + separator)), tokenizer)
 
 
-def test_spans_of_a_token_that_fills_blocks(level: str) -> None:
+def test_a_token_that_fills_several_blocks_has_one_span(level: str) -> None:
     size = 2 * BLOCK
     assert tokenize.spans(b"x" * size) == [(0, size)]
     assert tokenize.spans(b"x" * size + b" y") == [(0, size), (size + 1, size + 2)]
     assert tokenize.spans(b" " + b"x" * size + b" ") == [(1, size + 1)]
 
 
-def test_count_beyond_one_step_without_the_gil(level: str) -> None:
+def test_the_count_is_exact_across_a_check_for_signals(level: str) -> None:
     step = 1 << 24  # count() looks for signals there; a token lies across
     data = b"x" * (step - 3) + b" " + b"y" * 9 + b"\n" + b"z" * 5
     assert tokenize.count(data) == 3

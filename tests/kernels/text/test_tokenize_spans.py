@@ -42,7 +42,9 @@ texts = st.lists(st.sampled_from([b"a", b" ", b"\n", b"word ", b"\n\n", b"x" * 3
 
 @pytest.mark.parametrize("tokenizer", PATTERNS)
 @given(texts.map(b"".join), st.integers(1, 9), st.integers(0, 20), st.integers(0, 20))
-def test_any_text_any_window_any_rows(tokenizer: str, text: bytes, rows: int, left: int, right: int) -> None:
+def test_spans_are_correct_for_any_text_window_and_row_limit(
+    tokenizer: str, text: bytes, rows: int, left: int, right: int
+) -> None:
     start = min(left, len(text))
     stop = max(min(left, len(text)), len(text) - right)
     assert spans(text, start, stop, tokenizer, rows) == expected(text, start, stop, tokenizer)
@@ -51,7 +53,7 @@ def test_any_text_any_window_any_rows(tokenizer: str, text: bytes, rows: int, le
 @each("tokenizer", PATTERNS)
 @each("rows", [1, 2, 3, 700, 5000])
 @each("shift", range(BLOCK - 3, BLOCK + 4))
-def test_tokens_at_the_borders_of_blocks(tokenizer: str, rows: int, shift: int) -> None:
+def test_tokens_at_block_borders_have_correct_spans(tokenizer: str, rows: int, shift: int) -> None:
     text = b"y" * shift + b" ab\n" + b"z" * (2 * BLOCK) + b"\n" + b"c d\n" * 900 + b"end"
     assert spans(text, 0, len(text), tokenizer, rows) == expected(text, 0, len(text), tokenizer)
 
@@ -68,11 +70,11 @@ def test_a_token_that_is_open_at_the_end_waits_unless_it_is_final(tokenizer: str
 
 
 @each("text", [b"", b" ", b"\t\n "])
-def test_where_there_are_none(text: bytes) -> None:
+def test_a_text_without_tokens_has_no_spans(text: bytes) -> None:
     assert spans(text, 0, len(text), "whitespace", 3) == []
 
 
-def test_no_rows_are_no_spans() -> None:
+def test_an_output_of_zero_rows_gets_no_spans() -> None:
     assert fill_spans(b"a b", 1, 3, True, "whitespace", np.empty((0, 2), np.int64)) == (0, 1)
 
 

@@ -138,7 +138,7 @@ def test_every_code_point_folds_as_unicode_16_has_it() -> None:
 
 
 @pytest.mark.skipif(tuple(map(int, unicodedata.unidata_version.split("."))) > (16, 0, 0), reason="knows newer ones")
-def test_every_code_point_that_this_python_knows_is_as_it_says() -> None:
+def test_every_code_point_that_python_knows_is_classified_as_by_python() -> None:
     for point in POINTS:
         char = chr(point)
         category = unicodedata.category(char)
@@ -147,7 +147,7 @@ def test_every_code_point_that_this_python_knows_is_as_it_says() -> None:
             assert unicode.fold(point) == ord(reference.simple_fold(char)), hex(point)
 
 
-def test_code_points_that_are_new_in_unicode_16() -> None:
+def test_code_points_new_in_unicode_16_are_classified_and_folded() -> None:
     for point, folding in NEW_IN_16.items():
         assert unicode.is_token(point), hex(point)
         assert unicode.fold(point) == folding, hex(point)
@@ -158,7 +158,7 @@ def test_code_points_that_are_new_in_unicode_16() -> None:
 
 
 @pytest.mark.skipif(tuple(map(int, unicodedata.unidata_version.split("."))) > (16, 0, 0), reason="knows newer ones")
-def test_case_is_what_this_python_says_where_that_is_one_letter() -> None:
+def test_single_letter_case_mappings_agree_with_python() -> None:
     letters = [chr(point) for point in POINTS if unicodedata.category(chr(point)) not in ("Cn", "Cs")]
     for is_upper, change in ((False, str.lower), (True, str.upper)):
         made = unicode.change_case("".join(letters), is_upper)
@@ -172,7 +172,7 @@ def test_case_is_what_this_python_says_where_that_is_one_letter() -> None:
 
 @pytest.mark.slow
 @each("fold", BOTH)
-def test_every_code_point_in_text(fold: bool) -> None:
+def test_every_code_point_in_a_text_is_tokenized_and_folded_by_the_tables(fold: bool) -> None:
     tokens = [point for point in POINTS if unicode.is_token(point)]
     text = "".join(f"{chr(point)}-" for point in POINTS if not 0xD800 <= point < 0xE000)
     foldings = (unicode.fold(point) if fold else point for point in tokens)
@@ -211,27 +211,27 @@ def test_lines_are_marked_after_their_tokens() -> None:
 
 
 @each("size", [0, 1, 2, 7, 8, 9, 15, 16, 17, 4096])
-def test_sizes_around_the_words_of_the_fast_path(size: int) -> None:
+def test_tokens_are_correct_at_sizes_around_the_word_size_of_the_fast_path(size: int) -> None:
     for period in (b"x", b" ", b"\n", b"x ", b" x", b"x\n", b"Ab c\n", "xé ".encode(), "中".encode()):
         for before in range(9):
             check(b"-" * before + (period * size)[:size])
 
 
-def test_every_byte_at_every_place_of_a_word() -> None:
+def test_every_byte_is_tokenized_correctly_at_every_position_of_a_word() -> None:
     for at, byte in itertools.product(range(9), range(256)):
         check(b"x" * at + bytes([byte]) + b"Y" * (17 - at))
         check(b" " * at + bytes([byte]) + b"\n" * (17 - at))
 
 
 @pytest.mark.slow
-def test_every_pair_of_bytes_between_letters() -> None:
+def test_every_pair_of_bytes_between_letters_is_tokenized_correctly() -> None:
     check(b"".join(b"a%cb" % byte for byte in range(256)))
     check(b"".join(b"a%c%cb" % pair for pair in itertools.product(range(256), repeat=2)))
 
 
 @pytest.mark.slow
 @pytest.mark.exhaustive
-def test_broken_sequences_of_three_and_four_bytes_between_letters() -> None:
+def test_broken_three_and_four_byte_sequences_are_tokenized_correctly() -> None:
     ways = [(False, True), (True, False)]
     threes = itertools.product(range(0xC0, 256), range(0x70, 0xD0), EDGES)
     fours = itertools.product(EDGES, repeat=3)
@@ -239,7 +239,7 @@ def test_broken_sequences_of_three_and_four_bytes_between_letters() -> None:
     check(b"".join(b"a%c%c%c%cb" % (first, *rest) for rest in fours for first in range(0xE8, 256)), ways)
 
 
-def test_a_sequence_that_may_go_on_waits_for_the_rest_and_no_other() -> None:
+def test_only_an_incomplete_sequence_waits_for_more_bytes() -> None:
     """Exhaustive in one and two bytes; what may go on is the beginning of some code point in UTF-8."""
     sequences = [chr(point).encode() for point in range(0x80, 0x110000, 64) if not 0xD800 <= point < 0xE000]
     beginnings = {sequence[:size] for sequence in sequences for size in range(1, len(sequence))}
@@ -278,7 +278,7 @@ def test_a_text_cut_anywhere_gives_the_same_tokens(fold: bool, mark_lines: bool)
 @each("mark_lines", BOTH)
 @each("fold", BOTH)
 @each("room", [*range(28), 64, 100])
-def test_any_room_gives_the_same_tokens(fold: bool, mark_lines: bool, room: int) -> None:
+def test_tokens_do_not_depend_on_the_output_buffer_size(fold: bool, mark_lines: bool, room: int) -> None:
     want = reference.unicode(TALE, fold, mark_lines)
     assert expanded(TALE, fold, mark_lines, room=room) == want
     assert expanded(TALE, fold, mark_lines, tuple(range(5, len(TALE), 11)), room) == want
@@ -290,7 +290,7 @@ def test_random_text_agrees_with_the_reference(data: bytes, fold: bool, mark_lin
     assert expanded(data, fold, mark_lines, cuts, room) == reference.unicode(data, fold, mark_lines)
 
 
-def test_a_token_larger_than_out_says_what_it_wants() -> None:
+def test_a_token_larger_than_the_output_buffer_reports_the_size_it_needs() -> None:
     token = "\u023a" * (1 << 20)
     data = b"- " + token.encode() + b"-b"
     expander = UnicodeExpander(fold=True)

@@ -59,7 +59,7 @@ def buffers_of(kind: str, values: list[Any], offset: int) -> tuple[tuple[int, in
     ),
     st.integers(0, 20),
 )
-def test_what_is_in_the_buffers_comes_out(column, offset):
+def test_the_reader_returns_the_values_of_arrow_buffers(column, offset):
     kind, values = column
     columns = Columns((kind,))
     reader = ArrowReader(columns)
@@ -70,7 +70,7 @@ def test_what_is_in_the_buffers_comes_out(column, offset):
     assert reader.read() == 0
 
 
-def test_ints_of_32_bits():
+def test_ints_of_32_bits_are_read():
     values = [7, -1, None, (1 << 31) - 1, -(1 << 31)]
     data = np.array([0 if value is None else value for value in values], np.int32)
     valid = np.packbits([value is not None for value in values], bitorder="little")
@@ -81,7 +81,7 @@ def test_ints_of_32_bits():
 
 
 @given(columns_of(max_size=30), st.integers(0, 5), st.booleans())
-def test_strings_with_large_offsets_and_in_views(column, offset, are_views):
+def test_large_strings_and_string_views_are_read(column, offset, are_views):
     kind, values = column
     texts = [b"zz"] * offset + [b"hidden in a null" if value is None else encoded(value) for value in values]
     valid = np.packbits([True] * offset + [value is not None for value in values] + [True], bitorder="little")
@@ -104,7 +104,7 @@ def test_strings_with_large_offsets_and_in_views(column, offset, are_views):
     assert (reader.read(), columns.values(0)) == (len(values), values)
 
 
-def test_many_rows_and_several_batches():
+def test_many_rows_are_read_in_several_batches():
     columns = Columns(("int", "string", "json"))
     reader = ArrowReader(columns)
     for count in (3 * BATCH + 5, 10):
@@ -131,7 +131,7 @@ def test_text_that_is_not_utf8_is_named():
 
 
 @given(columns_of(min_size=1, max_size=9), st.lists(st.none() | st.integers(0, 8), max_size=40), st.integers(0, 9))
-def test_strings_that_are_stored_once(column, places, offset):
+def test_dictionary_encoded_strings_are_read(column, places, offset):
     kind, texts = column
     texts = [value for value in texts if value is not None] or [{"string": "", "binary": b""}[kind]]
     places = [None if place is None else place % len(texts) for place in places]
@@ -145,7 +145,7 @@ def test_strings_that_are_stored_once(column, places, offset):
     assert columns.values(0) == [None if place is None else texts[place] for place in places]
 
 
-def test_a_row_with_text_that_is_not_utf8_is_named_where_strings_are_stored_once():
+def test_a_row_with_invalid_utf8_in_a_dictionary_is_named():
     reader = ArrowReader(columns := Columns(("string",)))
     offsets = np.array([0, 1, 2], np.int32)
     text = np.frombuffer(b"a\xff", np.uint8)

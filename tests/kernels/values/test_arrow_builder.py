@@ -52,7 +52,7 @@ def record_batches(pieces, types, rows_max=UNLIMITED, bytes_max=UNLIMITED):
 
 
 @each(("count", "first_null"), [(1, 0), (7, 0), (8, 0), (9, 0), (1023, 0), (1024, 2000), (1025, 0), (2500, 2100)])
-def test_the_rows_come_out(count, first_null):
+def test_a_built_record_batch_is_valid_and_has_the_input_rows(count, first_null):
     rows = random_rows(count, first_null)
     (batch,) = record_batches([rows], TYPES)
     batch.validate(full=True)

@@ -56,7 +56,7 @@ def lines_of(columns: Columns, **style) -> bytes:
 
 
 @given(ROWS, st.sets(st.integers(0, 19)))
-def test_some_rows_are_kept(rows, wanted):
+def test_keep_retains_only_the_given_rows(rows, wanted):
     columns = columns_of(rows)
     kept = sorted(row for row in wanted if row < len(rows))
     columns.keep(kept)

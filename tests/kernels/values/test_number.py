@@ -59,7 +59,7 @@ def next_float(value, steps=1):
 
 
 @each("before", BEFORE)
-def test_all_lengths_and_places_of_the_point_behind_any_bytes(before):
+def test_numbers_of_any_length_and_point_position_parse_after_any_bytes(before):
     for size in range(26):
         for sign in (b"", b"-", b"+"):
             check(sign + DIGITS[:size], int, before)
@@ -122,7 +122,7 @@ def test_all_lengths_and_places_of_the_point_behind_any_bytes(before):
         b"1234567890123456789012345a",
     ],
 )
-def test_what_is_no_number_is_refused(text):
+def test_non_numeric_text_is_refused(text):
     for kind in (int, float):
         for before in BEFORE:
             check(text, kind, before)
@@ -130,7 +130,7 @@ def test_what_is_no_number_is_refused(text):
 
 
 @each("text", [b"inf", b"Infinity", b"NAN", b"iNf", b"5.", b".5", b"1E5", b"1e+05", b"1e-5", b"0e999999999999"])
-def test_other_forms_of_floats(text):
+def test_unusual_float_spellings_parse_as_in_python(text):
     for sign in (b"", b"-", b"+"):
         check(sign + text, float)
         check(sign + text, int)
@@ -146,12 +146,12 @@ def test_any_text_is_a_number_or_refused_as_by_python(text):
     st.integers(-(2**65), 2**65) | st.integers(0, 40).map(lambda n: 10**n) | st.integers(-99999, 99999),
     st.integers(0, 30),
 )
-def test_any_integer_with_zeros_before_it(value, zeros):
+def test_integers_with_leading_zeros_are_parsed(value, zeros):
     sign = "-" if value < 0 else ""
     check(f"{sign}{'0' * zeros}{abs(value)}".encode(), int)
 
 
-def test_the_ends_of_int64():
+def test_integers_parse_only_within_the_bounds_of_int64():
     for value in (2**63 - 1, 2**63, -(2**63), -(2**63) - 1, 2**64, 2**64 + 5, 10**19, 10**40):
         check(b"%d" % value, int)
 
@@ -182,7 +182,7 @@ def test_any_decimal_is_rounded_as_by_python(text):
         LARGEST,
     ],
 )
-def test_the_middle_between_two_floats_and_its_neighbours(value):
+def test_decimals_at_and_near_the_midpoint_of_two_floats_are_rounded_correctly(value):
     """Middles have up to 767 digits, and the last of them decides, or one far behind it."""
     ulp = Fraction(math.ulp(value))
     for middle in (Fraction(value) - ulp / 2, Fraction(value) + ulp / 2):
@@ -230,11 +230,11 @@ def test_the_middle_between_two_floats_and_its_neighbours(value):
         "1" * 5000 + "e-4800",
     ],
 )
-def test_floats_that_are_hard_to_round(text):
+def test_hard_cases_of_floats_are_rounded_correctly(text):
     check(text.encode(), float)
 
 
-def test_the_time_for_a_million_digits_is_that_of_reading_them():
+def test_a_million_digits_are_parsed_in_linear_time():
     """As one integer they would take minutes."""
     assert parse_float(b"3." + b"1" * 1_000_000) == parse_float(b"3." + b"1" * 100)
     assert parse_float(b"0" * 1_000_000 + b"1") == 1.0
@@ -244,7 +244,7 @@ def test_the_time_for_a_million_digits_is_that_of_reading_them():
 
 
 @each("words", [False, True])
-def test_many_numbers_of_one_text(words):
+def test_many_numbers_are_parsed_from_one_text(words):
     draw = random.Random(7)
     integers = [draw.randrange(-(10 ** draw.randrange(1, 19)), 10 ** draw.randrange(1, 19)) for _ in range(5000)]
     assert list(parse_ints(*spans(list(map(str, integers))), words)) == integers
@@ -252,17 +252,17 @@ def test_many_numbers_of_one_text(words):
     assert list(parse_floats(*spans(list(map(repr, floats))), words)) == floats
 
 
-def test_no_numbers():
+def test_parsing_no_spans_gives_an_empty_array():
     assert parse_ints(b"", array("Q"), array("Q")) == array("q")
 
 
 @each(("start", "end"), [(15, 17), (16, 21), (18, 17), (21, 21), (2**63, 2**63)])
-def test_offsets_that_would_read_outside_of_the_text(start, end):
+def test_offsets_outside_the_text_are_refused(start, end):
     with pytest.raises(ValueError, match="number 0 is from"):
         parse_floats(b" " * 16 + b"1234", array("Q", [start]), array("Q", [end]))
 
 
-def test_starts_without_ends():
+def test_unequal_numbers_of_starts_and_ends_are_refused():
     with pytest.raises(ValueError, match="2 starts and 1 ends"):
         parse_ints(b" " * 16 + b"1234", array("Q", [16, 17]), array("Q", [18]))
 
@@ -287,7 +287,7 @@ def test_any_integer_is_written_as_by_str(value):
     assert format_int(value) == b"%d" % value
 
 
-def test_integers_of_all_lengths():
+def test_integers_of_all_lengths_are_formatted_correctly():
     values = [sign * (10**size + more) for size in range(19) for more in (-1, 0, 1) for sign in (1, -1)]
     values += [2**63 - 1, -(2**63)]
     assert [value for value in values if format_int(value) != b"%d" % value] == []
@@ -327,7 +327,7 @@ def draw_measurements(draw, n):
 @pytest.mark.soak
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("draw_texts", [draw_any, draw_decimals, draw_measurements])
-def test_very_many_floats(draw_texts, record_property):
+def test_millions_of_random_floats_parse_as_in_python(draw_texts, record_property):
     rounds = 333
     n = 100_000
     for seed in range(rounds):

@@ -49,12 +49,12 @@ def times(count, first=1000, last=9998):
 
 
 @pytest.mark.parametrize("wanted", SPELLINGS)
-def test_common_spellings(wanted):
+def test_common_spellings_of_times_are_parsed(wanted):
     found = {text: read_value("timestamp", text.encode()) for text in SPELLINGS[wanted]}
     assert found == dict.fromkeys(found, datetime.datetime.fromisoformat(wanted))
 
 
-def test_other_texts_are_no_times():
+def test_invalid_times_are_not_parsed():
     assert [text for text in NO_TIMES if read_time("timestamp", text.encode(), b"") is not None] == []
 
 
@@ -65,7 +65,7 @@ def test_a_date_has_no_time_of_day():
     assert read_time("day", b"01/Mar/2026:23:00:01 -0700", b"") == datetime.date(2026, 3, 2)
 
 
-def test_what_python_writes_comes_back():
+def test_times_formatted_by_python_are_parsed_back():
     zone = datetime.timezone(datetime.timedelta(hours=-3, minutes=-30))
     for time in times(500):
         time = time.replace(microsecond=0)
@@ -132,7 +132,7 @@ def test_formats_give_what_strptime_gives_also_of_damaged_text(form):
             assert found == wanted or (found is None and one != text), one
 
 
-def test_directives_beyond_those_of_python():
+def test_formats_support_directives_that_strptime_lacks():
     wanted = datetime.datetime(2026, 3, 1, 10, 0, 1)
     for text, form in [("1772359201", "%s"), ("2026-03-01 10:00:01", "%F %T"), ("1/3/2026 10:00:01", "%-d/%-m/%Y %X")]:
         assert read_time("timestamp", text.encode(), checked_format(form).encode()) == wanted

@@ -46,7 +46,7 @@ def test_the_calendar_is_that_of_python():
 
 
 @given(VALUES, st.sampled_from(["csv", "jsonl"]))
-def test_written_and_read_as_a_column(pair, form):
+def test_a_value_is_read_and_written_as_a_column(pair, form):
     value, kind = pair
     columns = Columns([kind, "int"])
     reader = CsvReader(columns, 2, range(2), delimiter=b",", quote=b'"', nulls=[])
@@ -78,7 +78,7 @@ def test_written_and_read_as_a_column(pair, form):
         ("bool", "1", "True"),
     ],
 )
-def test_other_ways_to_write_a_value(kind, text, wanted):
+def test_alternative_spellings_of_a_value_are_parsed(kind, text, wanted):
     found = read_value(kind, text.encode())
     assert (text_of(found) if kind != "bool" else str(found)) == wanted
 
@@ -108,7 +108,7 @@ def test_other_ways_to_write_a_value(kind, text, wanted):
         ("bool", ""),
     ],
 )
-def test_what_is_no_value(kind, text):
+def test_invalid_text_for_a_type_is_refused(kind, text):
     with pytest.raises(ValueError, match="not a valid " + kind.partition("(")[0]):
         read_value(kind, text.encode())
 
@@ -127,7 +127,7 @@ def test_what_is_no_value(kind, text):
         "a",
     ],
 )
-def test_what_no_column_has_stays_an_object(value: Any):
+def test_a_value_without_a_column_type_stays_a_python_object(value: Any):
     import pickle
 
     assert counted(value) is None

@@ -23,7 +23,7 @@ def multiples(rows, column):
 
 
 @pytest.mark.parametrize(("column", "is_native"), [("whole", True), ("real", False)])
-def test_it_runs_in_the_kernels_where_it_can_and_explain_says_so(rows, column, is_native):
+def test_a_new_operator_runs_natively_where_it_can_and_explain_shows_it(rows, column, is_native):
     kept = multiples(rows, column)
     assert [row["whole"] for row in kept.collect(HERE)] == [0, 3, 6, 9]
     assert len(toy_operator.python_calls) == (0 if is_native else 10)
@@ -32,7 +32,7 @@ def test_it_runs_in_the_kernels_where_it_can_and_explain_says_so(rows, column, i
     assert (f"multiples({column}, 3) [python]" in stages) is not is_native
 
 
-def test_it_composes_with_functions_shuffles_and_resumable_sinks(rows, tmp_path):
+def test_a_new_operator_composes_with_functions_shuffles_and_resumable_sinks(rows, tmp_path):
     doubled = rows.map(lambda row: {"whole": 2 * row["whole"]}).named(whole=int).sort_by("whole", descending=True)
     kept = multiples(doubled, "whole").named(whole=int)
     kept.write_csv(tmp_path / "out.csv", executor=HERE, resume=True)

@@ -57,7 +57,7 @@ def of_lines(path):
 # ---- splits, partitions, workers --------------------------------------------------------------------
 
 
-def test_all_follows_from_names_and_sizes(source):
+def test_sizing_follows_from_file_names_and_sizes(source):
     sizing = size(counts((source,)))
     splits = sizing.splits[0, 0]
     assert (len(sizing.inputs), len(splits.tasks), sizing.partitions, sizing.workers) == (5, 1, {0: 1}, 0)
@@ -144,12 +144,12 @@ def test_a_split_for_python_functions_is_an_eighth_of_the_input_within_its_bound
         ({"ordered": True, "parts": 9}, 0, True, 1),
     ],
 )
-def test_partitions_of_a_stage_with_python_functions(how, read, known, partitions):
+def test_a_python_stage_gets_the_expected_number_of_partitions(how, read, known, partitions):
     graph = graph_for(of_lines("in").plan, **how)
     assert python_partitions(graph, 0, read, known=known) == partitions
 
 
-def test_part_files_are_as_many_as_wished_also_behind_a_native_stage(source):
+def test_the_requested_part_count_holds_after_a_native_stage(source):
     counted = mr.read_text(source).words().count().filter(len)
     assert size(counted.plan, parts=3).partitions == {0: 3}
     assert size(counted.map(lambda pair: pair).group_by_key().plan, parts=3).partitions == {0: 1}
@@ -186,7 +186,7 @@ def test_items_need_no_input():
         (KeyExtraction("lines", n_max=2), "n-grams need words"),
     ],
 )
-def test_keys_that_do_not_exist(make, keys, said):
+def test_invalid_key_extractions_are_refused(make, keys, said):
     with pytest.raises(UsageError, match=said):
         size(make(keys))
 
@@ -202,7 +202,7 @@ def test_keys_that_do_not_exist(make, keys, said):
         ({"top": -1}, "top out of range"),
     ],
 )
-def test_selections_that_make_no_sense(job, said):
+def test_invalid_selections_are_refused(job, said):
     with pytest.raises(UsageError, match=said):
         size(counts(("/missing",), **job))
 
@@ -216,7 +216,7 @@ def test_selections_that_make_no_sense(job, said):
         ({"task": TaskResources(0)}, "memory out of range"),
     ],
 )
-def test_options_that_make_no_sense(options, said):
+def test_invalid_options_are_refused(options, said):
     with pytest.raises(UsageError, match=said):
         check_options(Options(**options))
     with pytest.raises(UsageError, match=said):
@@ -224,7 +224,7 @@ def test_options_that_make_no_sense(options, said):
 
 
 @pytest.mark.parametrize("parts", [0, 65537, "2"])
-def test_numbers_of_part_files_that_make_no_sense(parts):
+def test_invalid_part_counts_are_refused(parts):
     with pytest.raises(UsageError, match="reducers"):
         size(counts(("/missing",)), parts=parts)
 
@@ -235,7 +235,7 @@ def test_splits_that_are_too_many_are_refused(large):
             size(elements, Options(split=1))
 
 
-def test_missing_input_is_found_before_memory_is_thought_of(tmp_path):
+def test_missing_input_is_reported_before_memory_is_checked(tmp_path):
     with pytest.raises(InputError):
         size(counts((str(tmp_path / "x"),)), Options(memory=1), ordered=True)
 
@@ -327,7 +327,7 @@ class TestMemory:
         (10 * GIB + 1, "11GiB"),
     ],
 )
-def test_a_size_is_shown_rounded_up_so_that_it_does(size, shown):
+def test_a_displayed_size_is_rounded_up(size, shown):
     assert config.show_size(size) == shown
     assert size <= config.parse_size(shown) <= max(size * 1.1 + KIB, size + KIB if size > KIB else size)
 
@@ -335,7 +335,7 @@ def test_a_size_is_shown_rounded_up_so_that_it_does(size, shown):
 # ---- as text --------------------------------------------------------------------------------------------
 
 
-def test_it_says_what_will_be_done(source):
+def test_the_sizing_report_describes_each_phase(source):
     graph = graph_for(counts((source, "/dev/null"), KeyExtraction("ascii", True, 1, 3, True), 2), parts=5)
     lines = show_sizing(graph, size_graph(graph, Options(2, 0, memory=GIB))).splitlines()
     assert lines == [
@@ -351,7 +351,7 @@ def test_it_says_what_will_be_done(source):
     assert lines[6].endswith(" of intermediate files plus those for streams, no limit")
 
 
-def test_it_says_that_the_workers_are_those_of_a_cluster(source):
+def test_the_sizing_report_names_cluster_workers(source):
     graph = graph_for(counts((source,)))
     lines = show_sizing(graph, size_graph(graph, Options(1)), is_elsewhere=True).splitlines()
     assert "workers    those of the cluster; the tasks above assume 1" in lines
@@ -368,7 +368,7 @@ def test_it_says_that_the_workers_are_those_of_a_cluster(source):
         (lambda p: counts(p, KeyExtraction(n_min=2, n_max=2)), ("2-grams (whitespace)",)),
     ],
 )
-def test_of_every_native_verb(source, job, said):
+def test_the_sizing_report_describes_every_native_verb(source, job, said):
     graph = graph_for(job((source,)), ordered=True)
     text = show_sizing(graph, size_graph(graph, Options(tmp_limit=7 * MIB)))
     for words in (*said, "limit 7MiB", "none: in this process"):

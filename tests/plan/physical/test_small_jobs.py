@@ -62,7 +62,7 @@ def run_program(folder, *arguments):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("source", ["csv", "jsonl", "parquet"])
-def test_they_start_no_process_and_load_nothing_for_users_functions(rows, tmp_path, source):
+def test_small_jobs_start_no_process_and_load_no_support_for_user_functions(rows, tmp_path, source):
     pytest.importorskip("pyarrow")
     if source != "csv":
         getattr(rows, f"write_{source}")(tmp_path / f"in.{source}")

@@ -72,7 +72,7 @@ def test_native_verbs_are_one_stage(plan, stage):
     assert {stage.kind.folder for stage in stages(plan, native=False)} == {"operators"}
 
 
-def test_behind_a_fused_stage_python_functions_have_a_stage_of_their_own():
+def test_python_functions_after_a_fused_stage_get_their_own_stage():
     fused, python = stages(Collect(Apply(COUNTS, "map", repr), 3))
     assert fused.kind.folder == "text" and fused.ordered
     assert (fused.emit, fused.exchange) == (Elements(), Exchange("range"))
@@ -89,7 +89,7 @@ def test_branches_of_a_union_are_sources_of_one_stage_with_operators_of_their_ow
     assert [plan.reducer for plan in task_plans(graph, 0)] == [stage.reducer] * 3
 
 
-def test_what_two_branches_read_is_made_once():
+def test_an_input_shared_by_two_branches_is_computed_once():
     shared = Apply(TEXT, "map", bytes.upper)
     made = stages(Collect(Union((shared, Apply(shared, "map", bytes.lower)))))
     assert [stage.reads for stage in made] == [(), (0, 0)]
@@ -110,7 +110,7 @@ def test_pairs_are_partitioned_as_the_user_says():
     assert (stage.exchange, stage.reducer) == (Exchange("function", 4, UserObject(max)), GroupPairs(is_ungrouped=True))
 
 
-def test_a_long_chain_is_no_deep_one():
+def test_a_long_chain_does_not_exceed_the_recursion_limit():
     plan = TEXT
     for _ in range(3_000):
         plan = Apply(plan, "map", bytes.upper)
@@ -131,7 +131,7 @@ stage 1    python: filter() calls a Python function
     )
 
 
-def test_equal_nodes_have_one_digest_and_others_another():
+def test_only_equal_nodes_have_equal_digests():
     assert Apply(TEXT, "map", len) == Apply(Scan(("in",)), "map", len)
     different = [
         TEXT,

@@ -35,7 +35,7 @@ def check_first(rows, limit):
 
 
 @pytest.mark.parametrize(("by", "descending"), [(["n"], True), (["n", "text"], [False, True]), (["total"], True)])
-def test_the_first_groups(path, by, descending):
+def test_a_limit_on_sorted_groups_gives_the_first_groups(path, by, descending):
     groups = mr.read_parquet(path).group_by("key", "text").agg(n=mr.len(), total=col("value").sum())
     check_first(groups.sort(*by, descending=descending), 7)
 
@@ -52,7 +52,7 @@ def test_numbered_groups_are_all_kept(path):
     assert groups.top_k(1, by="number").collect(mr.Inline()) == [{"index": ROWS - 1, "number": ROWS - 1, "len": 1}]
 
 
-def test_steps_between_the_groups_and_their_sort(path):
+def test_steps_between_groups_and_their_sort_keep_their_results_and_errors(path):
     groups = mr.read_parquet(path).group_by("text").agg(n=mr.len(), total=col("value").sum())
     check_first(groups.with_columns(share=col("total") / col("n")).filter(col("n") > 2).sort("share"), 5)
     with pytest.raises(mr.MrcoreError, match="overflow"):
@@ -61,14 +61,14 @@ def test_steps_between_the_groups_and_their_sort(path):
 
 @pytest.mark.parametrize("by", [["key"], ["text", "value"], ["value"]])
 @pytest.mark.parametrize("descending", [False, True])
-def test_the_first_rows(path, by, descending):
+def test_a_limit_on_sorted_rows_gives_the_first_rows(path, by, descending):
     rows = mr.read_parquet(path)
     check_first(rows.sort_by(*by, descending=descending), 20)
     check_first(rows.filter(col("number") % 3 == 0).sort(*by, descending=descending), 20)
 
 
 @pytest.mark.parametrize("by", [["number", "part"], ["part", "number"]])
-def test_the_first_rows_of_folders(tmp_path, by):
+def test_a_limit_on_sorted_rows_of_partition_folders_gives_the_first_rows(tmp_path, by):
     table = pa.table({"number": [row // 7 for row in range(9000)], "part": [0, 1, 2] * 3000})
     pq.write_to_dataset(table, tmp_path, partition_cols=["part"])
     check_first(mr.read_parquet(tmp_path).filter(col("number") > 5).sort(by, descending=True), 4)

@@ -21,7 +21,7 @@ from mrcore.runtime.stages import table_steps
         (col("flag"), 0.5, 0.5),
     ],
 )
-def test_guesses(condition, least, most):
+def test_selectivity_without_statistics_is_in_the_expected_range(condition, least, most):
     assert least <= selectivity(expression_of(condition).made) <= most
 
 
@@ -37,7 +37,7 @@ def test_guesses(condition, least, most):
         ((col("a") < 50) & (col("b") == 1), 0.05),
     ],
 )
-def test_estimates_within_the_bounds_of_a_column(condition, expected):
+def test_selectivity_is_estimated_from_the_bounds_of_a_column(condition, expected):
     assert selectivity(expression_of(condition).made, {"a": (0, 99)}.get) == pytest.approx(expected)
 
 
@@ -55,7 +55,7 @@ def test_the_side_with_fewer_bytes_goes_first(tmp_path):
 
 
 @pytest.mark.parametrize("limit", [0, table_steps.TABLE_BYTES])
-def test_a_loop_reads_what_stays_the_same_once(tmp_path, monkeypatch, limit):
+def test_a_loop_reads_its_invariant_input_once(tmp_path, monkeypatch, limit):
     monkeypatch.setattr(table_steps, "TABLE_BYTES", limit)
     (tmp_path / "links.csv").write_text("a,b\n" + "".join(f"{n % 100},{n * 7 % 100}\n" for n in range(1000)))
     links = mr.read_csv(tmp_path / "links.csv")

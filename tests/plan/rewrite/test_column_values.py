@@ -33,7 +33,7 @@ def source(tmp_path_factory):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", MAKERS)
-def test_they_are_those_of_the_rows(source, kind):
+def test_distinct_values_and_counts_of_a_column_match_its_rows(source, kind):
     path, rows = source
     types = {"date": "date", "timestamp": "timestamp"}
     column = mr.read_jsonl(path, types={name: types.get(name, name) for name in MAKERS}).field(kind)
@@ -51,7 +51,7 @@ def test_they_are_those_of_the_rows(source, kind):
     assert column.size(executor) == len(found) < len(rows)
 
 
-def test_steps_before_change_nothing(source):
+def test_value_counts_are_correct_after_other_steps(source):
     rows = mr.read_jsonl(source[0], types={name: name for name in MAKERS})
     some = rows.where(mr.col("float").is_null())
     for made in (rows.limit(9999), rows.sort_by("int"), rows.filter(len), some.union(rows)):
@@ -60,7 +60,7 @@ def test_steps_before_change_nothing(source):
             assert made.field(kind).count().collect(mr.Inline()) == sorted(found.items())
 
 
-def test_native_code_finds_them_behind_other_steps(source):
+def test_distinct_values_and_counts_stay_native_after_other_steps(source):
     rows = mr.read_jsonl(source[0])
     for column in (rows.where(mr.col("int") > 0).field("string"), rows.select(x=mr.col("int") * 0).field("x")):
         for end in (column.distinct(), column.count(), column.count().top(2)):

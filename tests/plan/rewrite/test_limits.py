@@ -55,7 +55,7 @@ def shown(element):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", some(DATASETS, 0, 3, 8, 10, rest="slow"))
-def test_it_has_the_first_elements_wherever_it_stands(folder, name):
+def test_a_limit_gives_the_first_elements_at_any_position_in_a_plan(folder, name):
     dataset = DATASETS[name]()
     wanted = dataset.collect(HERE)
     for count in (0, 1, 7, len(wanted), len(wanted) + 1):
@@ -69,7 +69,7 @@ def test_it_has_the_first_elements_wherever_it_stands(folder, name):
 
 
 @pytest.mark.parametrize("split", [None, 2000, "file"])
-def test_splits_make_no_difference(folder, split):
+def test_a_limit_does_not_depend_on_the_splits(folder, split):
     few = mr.read_text("in").map(lambda line: line.upper()).limit(3111)
     with open("in/a", "rb") as one, open("in/b", "rb") as two:
         wanted = b"".join([*one, *two][:3111]).upper()
@@ -86,7 +86,7 @@ def test_a_job_reads_little_more_than_the_first_elements_need(folder):
     assert many.collect(HERE) == ["1"] * 10
 
 
-def test_several_ends_of_one_job(folder):
+def test_limited_and_unlimited_sinks_can_share_a_job(folder):
     rows = mr.read_jsonl("rows.jsonl")
     first = rows.sort_by("v").limit(3)
     all_rows = rows.sort_by("v")
@@ -121,7 +121,7 @@ def test_the_first_sorted_rows_are_found_without_sorting_the_others(folder, by, 
     assert rows.map(dict).sort_by(by, descending=descending).limit(40).collect(executor) == wanted[:40]
 
 
-def test_the_least_keys_let_all_pass_that_may_be_first(monkeypatch):
+def test_the_least_keys_filter_passes_every_key_that_may_be_among_the_first(monkeypatch):
     draw = random.Random(3)
     for count, size in ((1, 1), (5, 3), (30, 2), (3, 400)):
         for limit in (1 << 20, 900):
@@ -152,7 +152,7 @@ def job(inputs):
 
 
 @pytest.mark.slow
-def test_a_resumed_job_gives_the_same(shell):
+def test_a_resumed_job_with_a_limit_gives_the_same_result(shell):
     from marked_jobs import wait_for
 
     shell.write("job.py", JOB.encode())
@@ -171,7 +171,7 @@ def test_a_resumed_job_gives_the_same(shell):
 
 
 @pytest.mark.parametrize("count", [-1, 1.5, "3", True])
-def test_what_is_no_number_is_refused(count):
+def test_an_invalid_limit_is_refused(count):
     with pytest.raises(mr.UsageError, match=r"limit\(\) must be an integer of at least 0"):
         mr.from_items([1]).limit(count)
 

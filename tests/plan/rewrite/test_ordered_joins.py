@@ -110,7 +110,7 @@ def test_rows_that_a_broadcast_at_run_time_leaves_in_order_are_not_sorted(tables
     assert skipped == ["inner", "left", "semi", "anti"]
 
 
-def test_an_order_that_nothing_shows_costs_nothing(sides):
+def test_an_order_that_no_result_depends_on_costs_nothing(sides):
     left, right = sides
 
     def stages(**options):
@@ -172,7 +172,7 @@ def test_a_comparison_with_a_scalar_aggregate_shuffles_no_row(tables, sides, tmp
     assert above.collect(mr.Local(2, memory="64MiB")) == interpret(above.plan, tables)
 
 
-def test_a_sort_reaches_the_steps_behind_a_cross_join(tables, sides, many_partitions):
+def test_a_sort_order_reaches_the_steps_after_a_cross_join(tables, sides, many_partitions):
     left, right = sides
     pairs = left.sort("t").join(right.group_by("k").len().limit(3), how="cross")
     of_groups = left.group_by("t").len().join(right, how="cross")

@@ -137,7 +137,7 @@ STOPPING = {
 
 
 @pytest.mark.parametrize("operator", STOPPING)
-def test_a_filter_stays_above(sides, operator):
+def test_a_filter_is_not_pushed_below_a_blocking_operator(sides, operator):
     rows = STOPPING[operator](sides[0].sort("k")).filter(EARLY)
     assert "predicate pushdown" not in rows.explain()
 

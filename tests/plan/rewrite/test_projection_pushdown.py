@@ -58,7 +58,7 @@ CASES = {  # and what is read of each file, the right side of a join first
 
 
 @pytest.mark.parametrize("case", CASES)
-def test_the_results_are_the_same(monkeypatch, sides, case):
+def test_projection_pushdown_does_not_change_results(monkeypatch, sides, case):
     make, _ = CASES[case]
     found = make(*sides).collect(mr.Inline())
     assert found
@@ -67,7 +67,7 @@ def test_the_results_are_the_same(monkeypatch, sides, case):
 
 
 @pytest.mark.parametrize("case", [case for case, (_, read) in CASES.items() if read])
-def test_only_what_is_wanted_is_read(sides, case):
+def test_only_needed_columns_are_read(sides, case):
     make, expected = CASES[case]
     graph = lower.graph_of(Collect(make(*sides).plan))
     sources = [source for stage in graph.stages for source in stage.sources if isinstance(source.read, Rows)]

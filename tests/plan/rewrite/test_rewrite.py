@@ -34,7 +34,7 @@ COUNTS = Group(Tokens(TEXT), Counting())
 
 
 @pytest.mark.parametrize("rule", some([*RULES, share, rewrite], 10, rest="slow"), ids=lambda rule: rule.__name__)
-def test_a_rule_never_changes_what_comes_out(rule):
+def test_a_rewrite_rule_never_changes_the_result(rule):
     @given(plans(), texts)
     def law(plan, files):
         assert interpret(rule(plan), files) == interpret(plan, files)
@@ -62,7 +62,7 @@ def test_equal_branches_become_one_object():
     assert one is not two and shared.inputs[0] is shared.inputs[1]
 
 
-def test_of_counts_whose_number_is_wanted_only_the_keys_are_found():
+def test_the_size_of_counts_is_rewritten_to_the_size_of_distinct_keys():
     assert prune(Size(COUNTS)) == Size(Distinct(Tokens(TEXT)))
     kept = Size(Group(Tokens(TEXT), Counting(2)))
     assert prune(kept) == kept
@@ -88,7 +88,7 @@ def test_counts_are_not_shuffled_to_be_added_up_again():
         assert keep_partitions(other) == other
 
 
-def test_what_folds_is_folded_by_map_tasks_too():
+def test_foldable_reductions_are_also_combined_in_map_tasks():
     early = [lift(Group(TEXT, aggregate)).early for aggregate in (Counting(), mr.Sum(), mr.TopK(3), mr.Collect(), None)]
     assert early == [True, True, True, False, False]
 

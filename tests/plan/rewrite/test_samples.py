@@ -87,7 +87,7 @@ def test_native_code_chooses_the_rows_that_functions_choose(name):
     assert [row["k"] for row in written.read()] == [row["k"] for row in wanted]
 
 
-def test_other_files_make_no_difference():
+def test_a_sample_does_not_depend_on_other_files():
     def of(*paths):
         return mr.read_jsonl(list(paths)).with_columns(f=1).sample(0.1).collect(HERE)
 
@@ -95,7 +95,7 @@ def test_other_files_make_no_difference():
     assert of("b.jsonl", "a.jsonl") == of("b.jsonl") + of("a.jsonl")
 
 
-def test_what_else_the_job_does_makes_no_difference():
+def test_a_sample_does_not_depend_on_the_rest_of_the_job():
     upper = mr.read_text("a.txt").map(bytes.upper)
     words = upper.flat_map(bytes.split)
     some = words.sample(0.2)
@@ -116,6 +116,6 @@ def test_what_else_the_job_does_makes_no_difference():
         ((0.1, "x"), "seed .* must be an integer, got 'x'"),
     ],
 )
-def test_what_is_no_fraction_is_refused(arguments, said):
+def test_an_invalid_fraction_is_refused(arguments, said):
     with pytest.raises(mr.UsageError, match=said):
         mr.from_items([1]).sample(*arguments)

@@ -19,7 +19,7 @@ def sums_of(path, values):
 
 
 @each("values", [[5, 100, None, -7], [None, 3], [1 << 40, 0, -(1 << 50)]])
-def test_the_results_stay(tmp_path, values):
+def test_rewriting_shifted_sums_keeps_their_results(tmp_path, values):
     sums = sums_of(tmp_path / "a.parquet", values)
     kept = [value for at, value in enumerate(values) if at != 1 and value is not None]
     expected = {f"s{shift}": sum(value + shift for value in kept) if kept else None for shift in SHIFTS}

@@ -62,7 +62,7 @@ def test_the_rows_come_in_the_order_of_the_stream(tmp_path, monkeypatch, name):
     assert mr.Dataset(in_stream_order(program(False).plan)).collect(mr.Inline()) == streamed
 
 
-def test_the_last_value_behind_a_join_is_that_of_the_input():
+def test_the_last_value_after_a_join_follows_the_input_order():
     orders = mr.from_dict({"id": [1, 1], "depot": [4, 0], "status": ["packed", "delivered"]})
     latest = orders.join(depots(), on="depot").group_by("id").agg(status=mr.last("status"))
     assert mr.Dataset(in_stream_order(latest.plan)).collect() == [{"id": 1, "status": "delivered"}]

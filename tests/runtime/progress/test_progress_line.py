@@ -51,7 +51,7 @@ def control(now):
     return control
 
 
-def test_the_stage_that_reads_the_input_is_as_far_as_its_bytes_and_never_falls_back(control, now):
+def test_progress_of_an_input_stage_follows_its_bytes_and_never_decreases(control, now):
     now[0] += 2
     control.say(Consumed(1_000_000))
     assert progress_text(control.meter.now()) == "map 50 % (1 of 2), 2 s, 1 MB, 0 MB/s, 2 s left, 2 workers"
@@ -62,7 +62,7 @@ def test_the_stage_that_reads_the_input_is_as_far_as_its_bytes_and_never_falls_b
     assert said == "map 50 % (1 of 2), 4 s, 0 MB, 0 MB/s, 16 s left, 2 workers, 1 failed attempt"
 
 
-def test_a_later_stage_is_as_far_as_its_tasks(control, now):
+def test_progress_of_a_later_stage_follows_its_tasks(control, now):
     for attempt in attempts(0, 4):
         control.say(AttemptEnded(attempt, "w1", "committed"))
     control.say(Consumed(2_000_000))
@@ -80,7 +80,7 @@ def test_a_later_stage_is_as_far_as_its_tasks(control, now):
     assert control.meter.now().seconds == 60
 
 
-def test_tasks_that_an_earlier_run_had_done_are_done(now):
+def test_tasks_finished_by_an_earlier_run_count_as_done(now):
     control = JobControl()
     control.say(StageBegan("map", "p0", 0, 4, 3))
     assert (control.meter.now().share, control.meter.tasks) == (0.75, {"map": (3, 4)})
@@ -111,11 +111,11 @@ def test_a_record_at_which_a_function_hangs_stands_in_place_of_the_time_left(con
 
 
 @pytest.mark.parametrize(("seconds", "text"), [(0.2, "0 s"), (59, "59 s"), (61, "1:01"), (93_661, "26 h 1 min")])
-def test_a_duration(seconds, text):
+def test_a_duration_is_formatted_as_clock_time(seconds, text):
     assert clock(seconds) == text
 
 
-def test_the_line_is_drawn_while_the_body_runs_and_wiped_behind_it(monkeypatch, capsys):
+def test_the_line_is_drawn_while_the_body_runs_and_erased_afterwards(monkeypatch, capsys):
     monkeypatch.setattr(progress_line, "INTERVAL_S", 0.001)
     out = io.StringIO()
     control = JobControl()
@@ -129,7 +129,7 @@ def test_the_line_is_drawn_while_the_body_runs_and_wiped_behind_it(monkeypatch, 
     assert capsys.readouterr().err == "mrcore: log: a line\\nof two\n"
 
 
-def test_a_line_for_what_takes_long_is_not_there_before(monkeypatch):
+def test_the_line_is_not_drawn_before_its_delay(monkeypatch):
     monkeypatch.setattr(progress_line, "INTERVAL_S", 0.001)
     out = io.StringIO()
     with Display(JobControl(), out, after_s=60):
@@ -138,7 +138,7 @@ def test_a_line_for_what_takes_long_is_not_there_before(monkeypatch):
 
 
 @pytest.mark.parametrize("error", [BrokenPipeError, OSError(28, "No space left on device")])
-def test_it_stops_when_nobody_looks(monkeypatch, error):
+def test_the_display_stops_after_a_failed_write(monkeypatch, error):
     class Closed(io.StringIO):
         writes = 0
 
@@ -153,7 +153,7 @@ def test_it_stops_when_nobody_looks(monkeypatch, error):
     assert out.writes == 1
 
 
-def test_on_off_and_auto(shell):
+def test_the_progress_option_controls_whether_the_line_is_shown(shell):
     shell.write("x", b"a")
     assert shell.run("wordcount", "x").err == b""
     assert shell.run("wordcount", "--progress", "off", "x").err == b""

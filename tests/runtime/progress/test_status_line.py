@@ -55,7 +55,7 @@ def on(request):
 
 
 @pytest.mark.parametrize("columns", [1, 2, 3, 10, 20, 21, 40, 80, 200])
-def test_it_never_takes_more_than_its_row(on, columns):
+def test_the_status_line_never_exceeds_one_row(on, columns):
     seen = on(columns)
     for text in (WORDS, WORDS[:30], WORDS):
         seen.line.show(text)
@@ -97,7 +97,7 @@ def test_wide_letters_and_marks_are_counted_as_they_are_shown(on, letters, colum
     assert seen.look() == []
 
 
-def test_cells():
+def test_text_is_measured_and_truncated_in_terminal_cells():
     assert [cells_of(text) for text in ("abc", "漢", "e\u0301", "😀", "가", "")] == [3, 2, 1, 2, 2, 0]
     assert cells_of("❤\ufe0f") == 2
     assert fitting("a漢b", 2) == "a"
@@ -106,7 +106,7 @@ def test_cells():
     assert fitting("abc", -1) == ""
 
 
-def test_what_the_encoding_lacks_is_cut_as_the_escape_that_is_written(on):
+def test_unencodable_characters_are_truncated_by_the_width_of_their_escapes(on):
     seen = on(30, "ascii")
     seen.line.show("mrcore: " + "é漢" * 10)
     assert len(seen.look()) == 1
@@ -152,7 +152,7 @@ WAYS = {
 
 
 @pytest.mark.parametrize("way", WAYS)
-def test_whatever_is_written_meanwhile_stands_alone(on, monkeypatch, way):
+def test_other_output_is_not_mixed_with_the_status_line(on, monkeypatch, way):
     alone = io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True)
     seen = on(400)
     monkeypatch.setattr(sys, "stderr", alone)
@@ -190,7 +190,7 @@ def test_an_unfinished_line_of_others_is_left_alone_and_ended_at_the_end(on, mon
     assert (kept.encoding, kept.errors, kept.line_buffering) == ("utf-8", "backslashreplace", True)
 
 
-def test_closed_it_shows_nothing(on):
+def test_a_closed_status_line_shows_nothing(on):
     seen = on(60)
     seen.line.show(WORDS)
     seen.line.close()
@@ -198,7 +198,7 @@ def test_closed_it_shows_nothing(on):
     assert seen.look() == []
 
 
-def test_to_a_file_nothing_is_cut():
+def test_a_status_line_written_to_a_file_is_not_truncated():
     out = io.StringIO()
     line = StatusLine(out)
     line.show("x" * 300)

@@ -30,7 +30,7 @@ def tree() -> dict[str, str]:
     return {str(path.relative_to("out")): path.read_text() for path in sorted(Path("out").rglob("*.csv"))}
 
 
-def test_old_folders_go_and_files_of_others_stay():
+def test_old_folders_are_removed_and_foreign_files_stay():
     write()
     assert list(tree()) == [f"k={number}/part-00000.csv" for number in range(5)]
     Path("out/k=4/mine").write_text("important")
@@ -41,7 +41,7 @@ def test_old_folders_go_and_files_of_others_stay():
 
 
 @pytest.mark.parametrize("what", ["file", "link"])
-def test_what_is_in_the_way_is_named_and_the_old_output_stays(what):
+def test_a_conflicting_path_is_named_and_the_old_output_stays(what):
     write("less.csv")
     before = tree()
     if what == "file":

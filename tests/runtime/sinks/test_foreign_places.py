@@ -79,7 +79,7 @@ BOTH = pytest.mark.parametrize("how", [{"resume": True}, {"overwrite": True}], i
 
 @BOTH
 @pytest.mark.parametrize("name", ["thesis", "p0.0.0.txt", "journal/thesis", "folder/p0.0.0"])
-def test_a_work_folder_with_something_of_another_program(interrupted, how, name):
+def test_a_work_folder_with_foreign_files_is_refused(interrupted, how, name):
     os.makedirs(os.path.dirname(f"out/_work/{name}"), exist_ok=True)
     Path(f"out/_work/{name}").touch()
     refused(
@@ -93,7 +93,7 @@ def test_a_work_folder_with_something_of_another_program(interrupted, how, name)
 
 
 @BOTH
-def test_a_work_folder_that_is_a_link(interrupted, how):
+def test_a_work_folder_that_is_a_link_is_refused(interrupted, how):
     os.rename("out/_work", "precious")
     os.symlink("../precious", "out/_work")
     refused("not managed by mrcore: out/_work: untrusted file: it is a link: move it away", **how)
@@ -102,7 +102,7 @@ def test_a_work_folder_that_is_a_link(interrupted, how):
 @BOTH
 @pytest.mark.parametrize("what", ["link", "folder", "fifo", pytest.param("another's", marks=needs_root)])
 @pytest.mark.parametrize("name", ["p0.0.0", "identity", "lock", "journal"])
-def test_a_name_of_ours_in_the_work_folder(interrupted, how, what, name):
+def test_a_foreign_file_under_a_reserved_name_in_the_work_folder_is_refused(interrupted, how, what, name):
     place = f"out/_work/{name}"
     if os.path.lexists(place):
         os.rename(place, "aside")
@@ -121,7 +121,7 @@ def test_a_name_of_ours_in_the_work_folder(interrupted, how, what, name):
 
 @needs_root
 @BOTH
-def test_a_work_folder_of_another_user(interrupted, how):
+def test_a_work_folder_of_another_user_is_refused(interrupted, how):
     os.chown("out/_work", NOBODY, NOBODY)
     refused(
         "not managed by mrcore: out/_work: untrusted file: it belongs to user 65534: move it away, or choose another",
@@ -130,7 +130,7 @@ def test_a_work_folder_of_another_user(interrupted, how):
 
 
 @pytest.mark.parametrize("place", ["out", "out/_work", "out/_work/identity"])
-def test_one_that_others_may_write_is_not_gone_on_with_until_it_is_closed(interrupted, place):
+def test_a_folder_writable_by_others_is_not_resumed_until_it_is_private(interrupted, place):
     os.chmod(place, 0o777)
     said = "writable by other users: .*: if you trust its contents, chmod -R go-w out and retry; otherwise start over"
     refused(said, resume=True)
@@ -141,13 +141,13 @@ def test_one_that_others_may_write_is_not_gone_on_with_until_it_is_closed(interr
     assert Path("out/part-00000").read_bytes() == LINES
 
 
-def test_one_that_others_may_write_can_be_begun_anew(interrupted):
+def test_a_job_can_start_over_in_a_folder_writable_by_others(interrupted):
     os.system("chmod -R a+rwX out")
     run(DirectorySink(b"out", overwrite=True))
     assert Path("out/part-00000").read_bytes() == LINES
 
 
-def test_a_directory_that_we_made_is_closed_to_others_until_it_is_done():
+def test_a_new_output_directory_is_private_until_the_job_is_done():
     before = os.umask(0)
     try:
         sink = DirectorySink(b"out")
@@ -160,7 +160,7 @@ def test_a_directory_that_we_made_is_closed_to_others_until_it_is_done():
 
 
 @pytest.mark.parametrize("name", ["part-00000", "part-00007", "_manifest.json"])
-def test_overwriting_what_no_manifest_lists(name):
+def test_overwrite_refuses_files_that_no_manifest_lists(name):
     os.mkdir("out")
     for each in {name, "_SUCCESS"}:
         Path(f"out/{each}").touch()
@@ -168,7 +168,7 @@ def test_overwriting_what_no_manifest_lists(name):
 
 
 @pytest.mark.parametrize("name", ["_SUCCESS", "_manifest.json", "_identity", "part-00000"])
-def test_overwriting_a_link_in_place_of_a_file(name):
+def test_overwrite_refuses_a_link_in_place_of_a_file(name):
     run(DirectorySink(b"out"))
     os.rename(f"out/{name}", "aside")
     os.symlink("../aside", f"out/{name}")
@@ -203,7 +203,7 @@ def test_a_crash_while_the_old_output_is_replaced_leaves_what_can_be_replaced():
 @pytest.mark.parametrize(
     "what", ["link", "dangling", "second name", "folder", "fifo", pytest.param("another's", marks=needs_root)]
 )
-def test_a_hidden_name_that_is_taken(here, what):
+def test_a_foreign_file_under_the_hidden_name_is_refused(here, what):
     (here / "victim").write_bytes(b"important")
     if what == "link":
         os.symlink("victim", ".f.mrcore")
@@ -226,7 +226,7 @@ def test_a_hidden_name_that_is_taken(here, what):
     assert tree(".") == before and (here / "victim").read_bytes() == b"important"
 
 
-def test_a_hidden_file_that_is_replaced_while_the_job_runs(here):
+def test_a_hidden_file_that_is_replaced_during_the_job_is_not_published(here):
     def swap():
         if os.path.lexists(".f.mrcore"):
             os.unlink(".f.mrcore")
@@ -249,7 +249,7 @@ def test_a_pipe_takes_the_result(here):
     assert got == [LINES] and stat.S_ISFIFO(os.stat("fifo").st_mode)
 
 
-def test_devices_and_descriptors(here):
+def test_devices_and_descriptors_can_be_outputs(here):
     assert run(single_sink(b"/dev/null", overwrite=False)).outputs == ()
     assert stat.S_ISCHR(os.stat("/dev/null").st_mode)
     with pytest.raises(DiskFullError, match=r"no space left: /dev/full"):
@@ -269,7 +269,7 @@ def test_devices_and_descriptors(here):
     os.close(fd)
 
 
-def test_what_cannot_take_a_result_is_said():
+def test_an_unusable_output_location_is_reported():
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind("socket")
         with pytest.raises(OutputExistsError, match=r"output is a socket: socket: choose a file"):

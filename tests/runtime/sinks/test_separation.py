@@ -50,43 +50,43 @@ def refused(sink, *paths, said, job=counts):
 
 @pytest.mark.parametrize("out", [b"c/f", b"./c/../c/f", b"link", b"hard", b"folder/f"])
 @pytest.mark.parametrize("given", ["c", "c/f", "folder/f", "hard", "link", "c/*"])
-def test_one_file(out, given):
+def test_an_output_file_that_is_also_an_input_is_refused(out, given):
     said = "input file is output file: .*: choose another location with -o|output is inside the input: .* is in c"
     refused(FileSink(out, overwrite=True), given, said=said)
 
 
-def test_an_index_and_a_job_of_several_inputs():
+def test_an_index_output_that_is_one_of_several_inputs_is_refused():
     refused(FileSink(b"hard", overwrite=True), "c/deep/g", "link", said="input file is output file", job=index)
 
 
 @pytest.mark.parametrize("out", [b"c/counts", b"c/deep/counts", b"folder/counts", b"c/", b"c/deep", b"./c/./x/y"])
-def test_a_directory_inside_of_the_input(out):
+def test_an_output_directory_inside_the_input_is_refused(out):
     for how in ({}, {"overwrite": True}, {"resume": True}):
         refused(
             DirectorySink(out, **how), "folder/", "hard", said="output is inside the input: .* is in folder/: choose a"
         )
 
 
-def test_a_single_file_inside_of_the_input():
+def test_an_output_file_inside_the_input_is_refused():
     refused(
         FileSink(b"c/deep/new"), "c", said="output is inside the input: c/deep/new is in c: choose a location outside"
     )
 
 
 @pytest.mark.parametrize("given", ["c/f", "link", "c/deep", "c/deep/*", "hard"])
-def test_input_inside_of_the_directory(given):
+def test_an_input_inside_the_output_directory_is_refused(given):
     said = "input is inside the output: .* is in c: choose|input file is output file: .* is c/f: choose"
     refused(DirectorySink(b"c", overwrite=True), given, said=said)
 
 
-def test_what_a_job_made_is_not_read_by_its_next_run():
+def test_the_output_of_a_job_is_not_read_by_its_next_run():
     run_verb(counts(("c/f", "c/deep")), Options(0), DirectorySink(b"c/counts"))
     refused(
         DirectorySink(b"c/counts", overwrite=True), "c/*", said="input is inside the output|output is inside the input"
     )
 
 
-def test_what_only_looks_like_it_is_no_reason():
+def test_paths_that_only_seem_to_overlap_are_allowed():
     run_verb(counts(("c",)), Options(0), DirectorySink(b"c2"))
     run_verb(counts(("c/f",)), Options(0), FileSink(b"c/deep/new"))
     sink = MemorySink()
@@ -95,7 +95,7 @@ def test_what_only_looks_like_it_is_no_reason():
 
 
 @pytest.mark.parametrize("given", ["c", "c/f", "hard"])
-def test_a_descriptor_that_leads_into_the_input(given):
+def test_an_output_descriptor_that_points_to_an_input_is_refused(given):
     fd = os.open("c/f", os.O_WRONLY | os.O_APPEND)
     try:
         refused(DescriptorSink(fd), given, said="input file is output file: .* is standard output: choose another")
@@ -124,7 +124,7 @@ def test_a_descriptor_that_leads_into_the_input(given):
         rest="slow",
     ),
 )
-def test_what_the_shell_redirects(here, command):
+def test_a_shell_redirection_that_makes_an_input_the_output_is_refused(here, command):
     (here / "job.py").write_text("import mrcore as mr\nclass J(mr.MapReduce):\n    def map(self, r, ctx): yield r, 1\n")
     env = os.environ | {"PATH": os.path.dirname(sys.executable) + ":" + os.environ["PATH"]}
     done = subprocess.run(["bash", "-c", command], env=env, capture_output=True, check=False)
@@ -133,7 +133,7 @@ def test_what_the_shell_redirects(here, command):
     assert Path("c/f").read_bytes() == TEXT
 
 
-def test_python_names_its_own_words():
+def test_overlap_errors_in_python_name_python_arguments():
     with pytest.raises(OutputExistsError, match=r"is in c: choose a location outside"):
         mr.read_text("c").map(lambda line: (line, 1)).write_tsv("c/out", executor=mr.Inline())
     with pytest.raises(OutputExistsError, match=r"input file is output file: c/f is hard: .*path="):

@@ -319,7 +319,7 @@ def test_a_file_goes_to_appending_descriptors_too(out, tmp, mode):
     assert tree(os.path.dirname(out))[b"out"] == b"".join(LINES)
 
 
-def test_a_full_device_is_a_disk_full_error_and_a_closed_pipe_the_callers(tmp):
+def test_a_full_device_is_a_disk_full_error_and_a_broken_pipe_is_passed_on(tmp):
     with open("/dev/full", "wb", buffering=0) as full, pytest.raises(DiskFullError, match="standard output"):
         publish(DescriptorSink(full.fileno()), tmp)
     reading, writing = os.pipe()

@@ -72,7 +72,7 @@ def test_parts_of_a_directory_have_types_of_their_own(tmp_path):
     assert list(result.read()) == MIXED
 
 
-def test_what_is_merged_reaches_the_sink_in_blocks_none_of_them_the_whole():
+def test_merged_output_reaches_the_sink_in_several_blocks():
     taken = []
 
     class Counting(MemorySink):

@@ -87,7 +87,7 @@ def test_a_step_that_is_left_early_leaves_nothing(tmp_path):
     assert not [thread for thread in threading.enumerate() if thread.name == "mrcore-unpacker"]
 
 
-def test_the_task_meets_what_the_thread_has_met(tmp_path):
+def test_an_error_of_the_unpacking_thread_is_raised_in_the_task(tmp_path):
     bench = Bench(tmp_path, gzip.compress(TEXT)[:-1000])
     with Unpacker(bench.specs, bench.folder, bench.disk, 9):
         assert TEXT.startswith(bench.read(0))

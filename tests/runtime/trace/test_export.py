@@ -106,7 +106,7 @@ def test_the_current_span_of_the_thread_that_submits_is_the_parent(collector, te
     assert (root.trace_id.hex(), root.parent_span_id.hex()) == (TRACE, "0000000000000007")
 
 
-def test_the_variables_say_where_and_how(collector, text, monkeypatch):
+def test_environment_variables_configure_the_export(collector, text, monkeypatch):
     for name, value in {
         "EXPORTER_OTLP_TRACES_ENDPOINT": collector.url.replace("//", "//ann:s%40me@") + "/own?a=b",
         "EXPORTER_OTLP_HEADERS": "x-key=a%20b, x-team = c",
@@ -139,13 +139,13 @@ def test_the_variables_say_where_and_how(collector, text, monkeypatch):
         f"TRACEPARENT=00-{TRACE}-{SPAN}-00",
     ],
 )
-def test_nothing_is_sent_if_that_is_not_wanted(collector, text, monkeypatch, setting):
+def test_no_spans_are_sent_if_export_is_disabled(collector, text, monkeypatch, setting):
     monkeypatch.setenv(*setting.split("="))
     count(text)
     assert collector.requests() == []
 
 
-def test_a_ratio_goes_by_the_id_of_the_trace(monkeypatch):
+def test_ratio_sampling_depends_on_the_trace_id(monkeypatch):
     monkeypatch.setenv("OTEL_TRACES_SAMPLER", "parentbased_traceidratio")
     monkeypatch.setenv("OTEL_TRACES_SAMPLER_ARG", "0.5")
     assert [is_sampled("7" * 32, None), is_sampled("8" * 32, None), is_sampled("8" * 32, ("", "", True))] == [1, 0, 1]
@@ -180,7 +180,9 @@ def test_a_wrong_traceparent_names_no_span(wrong):
         ("ENDPOINT", "http://secret:1/x@host", "%2F"),
     ],
 )
-def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monkeypatch, capsys, name, value, said):
+def test_an_invalid_variable_gives_one_warning_and_the_job_continues(
+    collector, text, monkeypatch, capsys, name, value, said
+):
     monkeypatch.setenv(f"OTEL_EXPORTER_OTLP_{name}", value)
     count(text)
     (line,) = capsys.readouterr().err.splitlines()
@@ -199,7 +201,7 @@ def test_a_wrong_variable_is_one_line_and_the_job_goes_on(collector, text, monke
     ],
     ids=["refusal", "nonsense", "nothing", "promises", "interim", "too-long"],
 )
-def test_a_collector_that_takes_nothing_is_one_line(collector, text, capsys, answer, said):
+def test_a_collector_that_accepts_nothing_gives_one_warning(collector, text, capsys, answer, said):
     collector.answers = [answer] * 9
     count(text)
     await_exports()
@@ -296,7 +298,7 @@ def test_the_thread_of_a_job_loads_no_http_client(monkeypatch):
     assert "mrcore.runtime.trace.collector" in modules and not {"http.client", "ssl"} & set(modules)
 
 
-def test_batches_go_while_the_job_runs_again_if_need_be_and_the_queue_has_a_limit(collector, monkeypatch, capsys):
+def test_batches_are_sent_and_retried_during_the_job_from_a_bounded_queue(collector, monkeypatch, capsys):
     for name, value in {"BATCH_TASKS": 2, "BATCH_SPANS": 4, "QUEUE_TASKS": 6, "PAUSES_S": (0.001,)}.items():
         monkeypatch.setattr(export, name, value)
     collector.answers = [b"HTTP/1.1 503 Later\r\n\r\n"]
@@ -352,7 +354,7 @@ def certificate_for(address):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("end", ["entry", "main"])
-def test_a_process_stays_for_its_last_spans(collector, text, end):
+def test_a_process_sends_its_last_spans_before_it_exits(collector, text, end):
     """The command leaves without Python's own end. Both get all the time that a busy machine needs."""
     script = "from mrcore.runtime.trace import export; export.PATIENCE_S = 600\n"
     script += f"from mrcore.cli.{end} import {end}; {end}()"

@@ -49,12 +49,12 @@ def test_workers_know_their_spans_and_tell_what_they_fetched(cluster, collector,
         assert said[-3:] == ["starts", "log:", "committed"], "although the driver may hear of all at once"
 
 
-def test_attempts_of_a_second_half_that_began_anew_have_names_and_so_spans_of_their_own():
+def test_attempts_of_a_restarted_second_half_get_their_own_names_and_spans():
     names = [str(shown_attempt(AttemptId(step, 0, 7, 1))) for step in ("j-p0", "j-p0m", "j-p0mm")]
     assert names == ["p0.0.7.1", "p0.1.7.1", "p0.1.7.1001"]
 
 
-def test_of_many_holders_those_are_told_that_failed_or_came_last():
+def test_only_failed_and_last_holders_are_reported_among_many():
     times = AttemptTimes()
     wanted = Input("j-p0.0.0.0", 0, ())
     times.miss("j-p0.0.0", ReportLost(wanted, LossReason.UNREACHABLE, "gone:1"))

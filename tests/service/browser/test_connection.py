@@ -63,7 +63,7 @@ def test_a_page_outlives_its_service_and_catches_up(window, start):
 
 
 @pytest.mark.parametrize("buffers", [False, True])
-def test_all_works_below_the_path_of_a_proxy(window, service, buffers):
+def test_the_dashboard_works_under_the_path_prefix_of_a_proxy(window, service, buffers):
     with contextlib.closing(Proxy(service.port, buffers=buffers)) as proxy:
         sign_in(window, service, url=proxy.url)
         if buffers:

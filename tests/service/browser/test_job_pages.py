@@ -209,7 +209,7 @@ def test_a_plan_that_branches_has_an_arrow_for_each_stage_that_is_read(page, ser
     assert tops[0] == tops[1] < tops[2] < tops[3]
 
 
-def test_a_record_that_is_partly_read_says_so_until_all_is_there(page, service, monkeypatch):
+def test_a_partly_loaded_record_is_marked_until_it_is_complete(page, service, monkeypatch):
     identity = written_job(service, monkeypatch, 3)
     part = {"read": 0.4}
     stages = service.get(f"jobs/{identity}/stages")

@@ -67,7 +67,7 @@ def test_a_stream_that_crashes_shows_its_restart_and_can_be_stopped(window, star
     has_state(window, "stopped")
 
 
-def test_a_cluster_shows_who_waits_and_then_its_host(window, start, tmp_path):
+def test_the_cluster_page_shows_waiting_jobs_and_then_the_host(window, start, tmp_path):
     (tmp_path / "cluster").mkdir()
     with contextlib.closing(SmallCluster(tmp_path / "cluster", 0, has_hosts=True)) as cluster:
         options = "--coordinator", cluster.server.addresses[0], "--token-file", str(tmp_path / "cluster/token")

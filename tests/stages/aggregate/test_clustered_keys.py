@@ -18,7 +18,7 @@ KEYS = {  # and how often the table is emptied early
 
 
 @pytest.mark.parametrize("name", KEYS)
-def test_when_the_tables_are_emptied(tmp_path, monkeypatch, name):
+def test_group_tables_are_emptied_as_often_as_the_key_pattern_calls_for(tmp_path, monkeypatch, name):
     key, times = KEYS[name]
     for constant in ("TRIAL_ROWS", "CACHED_GROUPS", "COMPARED_GROUPS_MIN"):
         monkeypatch.setattr(clustered_keys, constant, getattr(clustered_keys, constant) // 64)

@@ -43,7 +43,7 @@ def parts_of(rows, folder, executor):
 @pytest.mark.parametrize("workers", [0, pytest.param(2, marks=pytest.mark.slow)])
 @pytest.mark.parametrize("keys", [2, 300])
 @pytest.mark.parametrize("reader", READERS)
-def test_no_result_shows_the_tasks(tmp_path, monkeypatch, reader, keys, workers):
+def test_coalescing_partitions_does_not_change_the_output(tmp_path, monkeypatch, reader, keys, workers):
     rows = READERS[reader](groups_of(tmp_path, keys))
     parts, _ = parts_of(rows, tmp_path / "coalesced", mr.Local(workers))
     monkeypatch.setattr(driver, "COALESCED_PARTITIONS_MAX", 1)

@@ -61,7 +61,7 @@ def bypassed(monkeypatch):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("name", KEYS)
-def test_the_same_bytes_as_through_sorted_runs(tmp_path, monkeypatch, bypassed, name):
+def test_distributed_groups_give_the_same_bytes_as_sorted_runs(tmp_path, monkeypatch, bypassed, name):
     groups = rows_of(tmp_path / "x.csv", KEYS[name]).group_by("key", "part").agg(**every_aggregate())
     found = parts_of(groups, tmp_path / "buckets", "9MiB" if name in ("common prefix", "few") else None)
     assert any(bypassed) == (name != "few")
@@ -92,7 +92,7 @@ def test_windows_have_the_bytes_of_sorted_runs(tmp_path, monkeypatch, bypassed, 
 
 
 @pytest.mark.parametrize("windows", [mr.Tumbling("20s"), mr.Sliding("30s", "20s")], ids=repr)
-def test_windows_of_the_rows_of_an_earlier_stage(tmp_path, windows):
+def test_windows_give_the_same_rows_after_an_earlier_stage(tmp_path, windows):
     rows = rows_of(tmp_path / "x.csv", KEYS["few"], 500).where(mr.col("i").abs() < 1000)
     direct, behind_sort = [
         source.with_time("i", unit="s").window(windows).group_by("key").agg(n=mr.count(), sum=mr.sum("part"))

@@ -12,7 +12,7 @@ def sessions(path, lines, gap, **more):
     return rows.group_by("user").agg(n=mr.count(), last=mr.max("ts"), **more)
 
 
-def test_more_sessions_than_the_memory_holds(tmp_path):
+def test_sessions_that_exceed_the_memory_are_spilled(tmp_path):
     count = 150_000
     made = sessions(tmp_path / "x.csv", [f"{time},{time * 7919 % 40_009}\n" for time in range(count)], "1s")
     found = made.write_csv(tmp_path / "out", reducers=3, executor=mr.Inline(memory="9MiB"))

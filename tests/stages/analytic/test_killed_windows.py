@@ -38,7 +38,7 @@ if __name__ == "__main__":
 
 
 @pytest.mark.slow
-def test_a_kill_behind_each_step(tmp_path):
+def test_a_window_job_survives_a_kill_after_each_step(tmp_path):
     (tmp_path / "job.py").write_text(JOB)
     (tmp_path / "rows.csv").write_text("at,k,x\n" + "".join(f"{n},{n * n % 97},{n % 13 / 7}\n" for n in range(20_000)))
 

@@ -56,7 +56,7 @@ def test_damage_is_an_input_error_or_harmless(tmp_path, mode):
         assert (folder / "a").read_bytes() == TEXT, position
 
 
-def test_nothing_is_written_outside(tmp_path):
+def test_an_archive_writes_nothing_outside_its_folder(tmp_path):
     (outside := tmp_path / "outside").mkdir()
     link = ("link", tarfile.SYMTYPE, str(outside))
     assert (unpack(tmp_path, tar_of(f"{outside}/a", TEXT, link)) / "link").readlink() == outside

@@ -5,10 +5,10 @@ import signal
 
 import pytest
 
-from tests.sharing.committed_tasks import committed_tasks
 from tests.stages.hadoop.jobs import Job, read_parts
 from tests.stages.hadoop.scenarios import N_LINES, conf_of, setting, sh, zip_of
 from tests.stages.hadoop.streaming import counters_in, wait_until
+from tests.support.committed_tasks import committed_tasks
 
 FILES = {"in/a": "x\t1\ny\t1\nz\t1\n", "in/b": "y\t2\nx\t2\n", "in/c": "x\t3\n"}
 PARTS = {"part-00000": b"y\t1\ny\t2\n", "part-00001": b"x\t1\nx\t2\nx\t3\nz\t1\n"}

@@ -116,7 +116,7 @@ def test_a_reducer_that_never_reads_times_out(streaming):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("sign", ["echo reporter:status:busy >&2", "echo reporter:counter:g,c,1 >&2", "echo line"])
-def test_a_sign_of_life_postpones_the_timeout(streaming, sign):
+def test_activity_of_a_program_postpones_the_timeout(streaming, sign):
     job = mapped_by(f"for _ in $(seq 30); do {sign}; sleep 0.1; done; cat", options="-D mapred.task.timeout=2000")
     assert b"pear" in streaming.parts(job)["part-00000"]
 

@@ -71,14 +71,14 @@ HOSTILE = "$(cd $NOTES; touch ran) `cd $NOTES; touch ran`'; cd $NOTES; touch ran
 
 
 @pytest.mark.parametrize("options", REFUSED)
-def test_what_cannot_be_done_is_refused_by_name(in_process, options):
+def test_unsupported_options_are_refused_by_name(in_process, options):
     assert in_process.run(Job(options, PAIRS)).failed(2, REFUSED[options])
     assert not in_process.output.exists()
 
 
 @pytest.mark.sampled(7)
 @pytest.mark.parametrize("options", NOTED)
-def test_what_has_no_effect_gets_one_note(streaming, options):
+def test_options_without_effect_get_one_note(streaming, options):
     done = streaming.run(Job(f"{options} {CAT}", PAIRS))
     (note,) = [line for line in done.err.decode().splitlines() if line.startswith("mrcore:")]
     assert done.status == 0 and NOTED[options] in note

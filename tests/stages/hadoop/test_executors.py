@@ -49,7 +49,7 @@ def check_answers(run, folder):
             shutil.rmtree(folder / top) if (folder / top).is_dir() else (folder / top).unlink()
 
 
-def test_the_answers_of_a_cluster(streaming, cluster):
+def test_a_cluster_gives_the_expected_answers(streaming, cluster):
     def run(job):
         done = streaming.run(job, *cluster.words)
         return done.status, done.err
@@ -77,7 +77,7 @@ def test_a_job_outlives_a_worker_and_its_programs_do_not(streaming, cluster):
     wait_until(lambda: not streaming.programs(streaming.notes / "idle"))
 
 
-def test_the_answers_of_dask_and_ray(engine):  # noqa: F811
+def test_dask_and_ray_give_the_expected_answers(engine):  # noqa: F811
     def run(job: Job):
         *words, _, output = job.arguments()
         with engine.start(output, "streaming", *words) as driver:

@@ -90,7 +90,7 @@ def parts_in_budget(streaming, job):
 
 
 @pytest.mark.slow
-def test_a_secondary_sort_of_more_than_the_memory(streaming, many_rows):
+def test_a_secondary_sort_may_exceed_the_memory(streaming, many_rows):
     job = Job(f"{SECONDARY} {CAT} -numReduceTasks 2", {"in": text_of(many_rows)})
     expected = parts_of(sorted(many_rows, key=lambda row: (row[0], -row[1])), 0, 2)
     assert parts_in_budget(streaming, job) == expected
@@ -100,7 +100,7 @@ def test_a_secondary_sort_of_more_than_the_memory(streaming, many_rows):
 @pytest.mark.parametrize(
     "options", ["-mapper cat -combiner sum -reducer sum", "-mapper 'sed s/^/LongValueSum:/' -reducer aggregate"]
 )
-def test_sums_of_more_than_the_memory(streaming, many_rows, options):
+def test_sums_may_exceed_the_memory(streaming, many_rows, options):
     sums = Counter()
     for word, number, _ in many_rows:
         sums[word] += 3 * number

@@ -108,7 +108,7 @@ def test_an_example_has_the_answer_of_mrjob(bash, tmp_path, name):
     assert os.listdir(tmp_path / "tmp") == []
 
 
-def test_the_printed_command(bash):
+def test_the_printed_command_runs_the_example(bash):
     assert f'"words"\t{len(POEM.split())}\n' in bash(printed(EXAMPLE)).stdout
 
 
@@ -116,7 +116,7 @@ def test_a_failure_shows_the_traceback(bash):
     assert "Exception: BOOM" in bash(f"{EXAMPLE}mr_boom {STAND_IN} --hadoop-args=--max-attempts=1 book.txt", 1).stderr
 
 
-def test_directories_setup_counters_and_an_output_directory(bash, tmp_path):
+def test_mrjob_directories_setup_counters_and_output_directory_work(bash, tmp_path):
     options = "--setup 'export WORD=w' --hadoop-args='-j 2 --memory 1GiB' --output-dir out --cat-output"
     done = bash(f"python job.py {STAND_IN} {options} book.txt")
     assert done.stdout == (tmp_path / "out/part-00000").read_text() == '"w"\t["a.txt", "b.txt", "c.txt"]\n' * 3

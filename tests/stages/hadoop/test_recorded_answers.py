@@ -84,5 +84,5 @@ def test_a_deviation_is_as_documented(in_process, name):
 
 
 @pytest.mark.parametrize("name", REFUSED)
-def test_what_only_hadoop_runs_is_refused_by_name(in_process, name):
+def test_features_that_only_hadoop_supports_are_refused_by_name(in_process, name):
     assert in_process.run(SCENARIOS[name]).failed(2, REFUSED[name])

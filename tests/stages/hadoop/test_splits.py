@@ -31,7 +31,7 @@ def test_offsets_hold_beyond_one_buffer(in_process):
     assert in_process.parts(job, "-mapper", check) == {"part-00000": b"100000\t\n"}
 
 
-def test_what_cannot_be_split_is_refused(in_process, monkeypatch):
+def test_unsplittable_input_is_refused(in_process, monkeypatch):
     assert in_process.run(Job(f"{N_LINES} {CAT}", {"in": gzip.compress(b"a\n")})).failed(2, "decompress it")
     monkeypatch.setattr(splits, "TASKS_MAX", 6)
     assert in_process.run(Job(f"{N_LINES} {CAT}", PAIRS)).failed(2, "more than 6 map tasks", "linespermap")

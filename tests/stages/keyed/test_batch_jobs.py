@@ -49,7 +49,7 @@ def test_no_stage_runs_in_python(tmp_path, monkeypatch, name):
     assert reference.lines(rows) == reference.lines(dataset.collect(mr.Inline()))
 
 
-def test_an_event_time_behind_a_join_stays_native(tmp_path):
+def test_an_event_time_after_a_join_stays_native(tmp_path):
     Inputs(tmp_path, random_sources(2)).finish()
     joined = mr.read_jsonl(tmp_path / "a", schema={"ts": int, "k": str, "v": int}).join(table_of(tmp_path), on="k")
     windows = joined.with_time("ts", unit="ms").window(TUMBLING).group_by("w").agg(n=mr.count())

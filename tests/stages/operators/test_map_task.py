@@ -93,7 +93,7 @@ def columns(written):
     return [line.split(b"\t")[0] for line in written.splitlines()]
 
 
-def test_a_task_passes_when_the_records_that_its_mapper_fails_on_are_passed_over(folder):
+def test_a_task_succeeds_when_its_failing_records_are_skipped(folder):
     first = write(folder, b"in", LINES)
     second = write(folder, b"other\xff", LINES)
     spec = spec_of(folder, Program((picky(b"17", b"60"),)), [whole(first), whole(second)])
@@ -104,7 +104,7 @@ def test_a_task_passes_when_the_records_that_its_mapper_fails_on_are_passed_over
 
 
 @pytest.mark.parametrize("emit", ["lines", "elements", "pairs"])
-def test_the_output_is_that_of_an_input_without_these_records(folder, emit):
+def test_the_output_equals_that_of_an_input_without_the_skipped_records(folder, emit):
     kept = [line for line in LINES if line not in (b"17", b"60")]
     program = Program((picky(b"17", b"60"),), shuffle=Shuffle() if emit == "pairs" else None)
     less = write(folder, b"less", kept)
@@ -126,7 +126,7 @@ def test_spans_of_one_file_name_records_by_their_place_in_the_file(folder):
     assert (result.records_in, result.skipped) == (99, 1)
 
 
-def test_records_that_do_not_decode_are_passed_over_undecoded(folder):
+def test_undecodable_records_are_skipped_without_decoding(folder):
     lines = [b"good", b"\xff", b"better", b"a\xe9", "bést".encode()]
     path = write(folder, b"in", lines)
     result, written, failed = run_until_it_passes(spec_of(folder, Program((picky(),), encoding="utf-8"), [whole(path)]))
@@ -157,7 +157,7 @@ def test_tokens_that_are_written_out_before_they_are_run_have_names_of_their_own
     assert (less.skipped, less.records_in) == (2, result.records_in - 2)
 
 
-def test_names_of_other_files_and_of_no_records_pass_over_nothing(folder):
+def test_skip_entries_for_other_files_or_absent_records_skip_nothing(folder):
     path = write(folder, b"in", LINES)
     spec = spec_of(folder, Program((picky(),)), [whole(path)])
     skip = ((path + b"x", 0), (path, 1), (path, 10_000), (b"in", 2), (b"key1", 3))
@@ -166,7 +166,7 @@ def test_names_of_other_files_and_of_no_records_pass_over_nothing(folder):
     assert (result.records_in, result.skipped) == (100, 0)
 
 
-def test_batches_are_passed_over_whole(folder):
+def test_batches_are_skipped_whole(folder):
     def batches(data, offsets):
         for start, stop in offsets:
             yield bytes(data[start:stop]), 1 // (bytes(data[start:stop]) != b"60")
@@ -199,7 +199,7 @@ def test_elements_are_named_by_the_file_of_their_source_and_their_index_in_the_t
     assert (result.records_in, result.skipped) == (196, 4)
 
 
-def test_what_was_passed_over_is_counted_where_enough_was_made_before_the_end(folder):
+def test_skipped_records_are_counted_when_a_task_ends_early(folder):
     path = write(folder, b"in", LINES)
     spec = spec_of(folder, Program((picky(b"0"),)), [whole(path)], limit=5)
     result, written = run(spec, TaskEnv(skip={(path, 0)}))
@@ -216,7 +216,7 @@ def test_what_was_passed_over_is_counted_where_enough_was_made_before_the_end(fo
     ],
     ids=["setup", "teardown", "combine"],
 )
-def test_a_failure_that_is_no_records_names_none(folder, program, emit):
+def test_a_failure_outside_any_record_names_no_record(folder, program, emit):
     path = write(folder, b"in", LINES)
     page = RecordPage.private()
     with pytest.raises(UserCodeError) as caught:
@@ -249,7 +249,7 @@ def looker(path):
     return ("map_record", look)
 
 
-def test_the_page_says_what_the_context_says_and_nothing_at_the_end(folder, shared):
+def test_the_shared_page_tracks_the_current_record_and_is_cleared_at_the_end(folder, shared):
     path, page = shared
     text = write(folder, b"in", LINES)
     elements = elements_file(folder, b"elements", LINES)
@@ -260,7 +260,7 @@ def test_the_page_says_what_the_context_says_and_nothing_at_the_end(folder, shar
         assert page.read() is None
 
 
-def test_the_parent_of_a_process_that_a_record_kills_reads_which_one_it_was(folder, shared):
+def test_the_parent_can_read_which_record_killed_its_child(folder, shared):
     def deadly(record, ctx):
         if record == b"60":
             os.kill(os.getpid(), signal.SIGKILL)

@@ -63,19 +63,19 @@ def check(rows, folder, monkeypatch, merged, writers=("write_csv", "write_jsonl"
 @pytest.mark.parametrize(
     ("columns", "descending"), [(("amount",), True), (("shop", "note", "id"), (False, True, False)), (("note",), False)]
 )
-def test_sorted_rows(tmp_path, monkeypatch, merged, tables, columns, descending):
+def test_rows_sorted_natively_match_the_python_path(tmp_path, monkeypatch, merged, tables, columns, descending):
     check(tables[0].sort_by(*columns, descending=descending), tmp_path, monkeypatch, merged)
 
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("how", some(HOWS, 0, 3, rest="slow"))
-def test_joined_rows(tmp_path, monkeypatch, merged, tables, how):
+def test_rows_joined_natively_match_the_python_path(tmp_path, monkeypatch, merged, tables, how):
     sales, shops = tables
     parts = check(sales.join(shops, on="shop", how=how), tmp_path, monkeypatch, merged)
     assert sum(len(part.splitlines()) for part in parts) > 500
 
 
-def test_steps_before_and_after_a_join(tmp_path, monkeypatch, merged, tables):
+def test_native_steps_before_and_after_a_join_match_the_python_path(tmp_path, monkeypatch, merged, tables):
     sales = tables[0].where(mr.col("amount") > 0.3).select("id", "note", key=mr.col("shop") / 1)
     shops = tables[1].with_columns(city=mr.col("name").substr(1, 6))
     joined = sales.join(shops, left_on="key", right_on="shop", how="left")
@@ -93,7 +93,7 @@ def test_a_row_with_another_key_is_left_to_functions(tmp_path, monkeypatch, merg
     assert b'"late":1' in b"".join(parts)
 
 
-def test_a_large_key(tmp_path, monkeypatch, merged):
+def test_joined_rows_of_one_key_may_fill_many_batches(tmp_path, monkeypatch, merged):
     """Joined rows of one key that fill many batches, with long texts."""
     path = tmp_path / "x.csv"
     path.write_text("k,t\n" + "".join(f"1,{number}{'y' * 2000}\n" for number in range(60)))
@@ -130,7 +130,7 @@ def test_one_sort_or_join_may_have_native_and_python_sources(tmp_path):
     assert [(row["v"], row["v_right"]) for row in found if not row["k"]] == [(4, 4), (4, 14), (14, 4), (14, 14)]
 
 
-def test_joins_of_joins_and_of_what_is_kept(tables):
+def test_joins_of_joined_and_cached_rows_know_their_columns(tables):
     """All know their columns: of joined rows, of new ones, and of those that an earlier job has left."""
     sales, shops = tables
     one = sales.select("id", "shop").join(shops, on="shop").join(shops.select("shop", "name"), on="shop")

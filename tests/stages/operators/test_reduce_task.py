@@ -102,7 +102,7 @@ def program_of(kind, *bad):
 
 @pytest.mark.parametrize("emit", ["lines", "elements", "keyed lines"])
 @pytest.mark.parametrize("kind", ["reduce", "aggregate", "sort", "place"])
-def test_groups_that_fail_are_passed_over_and_the_output_is_that_of_an_input_without_them(folder, kind, emit):
+def test_failing_groups_are_skipped_as_if_they_were_not_in_the_input(folder, kind, emit):
     failed = []
     results = []
     written = []
@@ -117,7 +117,7 @@ def test_groups_that_fail_are_passed_over_and_the_output_is_that_of_an_input_wit
     assert [run(spec, TaskEnv())[1] for spec in specs_of(folder, program_of(kind), emit, kept)] == written
 
 
-def test_a_group_of_another_partition_is_not_meant(folder):
+def test_a_skip_entry_for_another_partition_is_ignored(folder):
     spec = specs_of(folder, program_of("reduce"), partitions=1)[0]
     result, written = run(spec, TaskEnv(skip=((b"key17", 1), (b"17", 0), (b"key18", 0))))
     assert result.skipped == 1
@@ -136,7 +136,7 @@ def test_a_failure_of_setup_or_teardown_names_no_group(folder, function):
     assert page.read() is None
 
 
-def test_the_parent_of_a_process_that_a_group_kills_reads_which_one_it_was(folder):
+def test_the_parent_can_read_which_group_killed_its_child(folder):
     def reduce(key, values, ctx):
         if key == b"17":
             os.kill(os.getpid(), signal.SIGKILL)

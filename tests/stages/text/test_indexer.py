@@ -130,7 +130,7 @@ def test_runs_are_sorted_and_documents_ascend_in_each(folder, text):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("memory", some([4 * MIB, 64 * MIB], 0, rest="slow"))
-def test_memory_shows_in_spills_only(folder, memory):
+def test_the_memory_limit_affects_only_the_spills(folder, memory):
     words = [b"%060x" % (i * 2654435761 % (1 << 40)) for i in range(60_000)]
     documents = [(number, b" ".join(words[number * 3000 : (number + 1) * 3000])) for number in range(20)]
     indexer = Indexer(scheme(memory, 2))
@@ -174,7 +174,7 @@ def test_a_giant_key_is_counted_or_refused_where_it_is_and_never_lost(folder, me
         assert indexer.memory_peak <= memory
 
 
-def test_a_key_that_goes_on_behind_what_is_fed_is_left(folder):
+def test_a_key_that_extends_past_the_fed_bytes_is_left_for_the_next_call(folder):
     indexer = Indexer(scheme())
     with RunWriter(os.path.join(folder, b"run"), 1, kind="posting", sync=False) as run:
         indexer.begin(run)
@@ -211,7 +211,7 @@ def test_one_indexer_serves_task_after_task(folder):
     partitions=st.integers(1, 4),
 )
 @settings(max_examples=100)
-def test_any_documents(tmp_path_factory, texts, steps, tokenizer, lower, partitions):
+def test_random_documents_give_the_expected_postings(tmp_path_factory, texts, steps, tokenizer, lower, partitions):
     numbers = [sum(steps[: index + 1]) for index in range(len(texts))]
     documents = list(zip(numbers, texts, strict=True))
     indexer = Indexer(scheme(partitions=partitions, tokenizer=tokenizer, lower=lower))

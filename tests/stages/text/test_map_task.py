@@ -113,7 +113,7 @@ def test_the_pairs_are_the_same_whatever_the_memory(folder, text, memory, splitt
 
 
 @pytest.mark.slow
-def test_so_many_spills_has_this_text_in_this_memory(folder):
+def test_the_spill_count_follows_from_the_text_and_the_memory(folder):
     some = distinct(400_000)
     path = write(folder, some)
     results = [run(folder, [whole(path, len(some))], memory=memory * MIB)[0] for memory in (4, 8, 16, 64)]
@@ -175,7 +175,7 @@ def test_spans_of_several_files_do_not_run_together(folder):
 
 
 @pytest.mark.parametrize("window", [1, 7, 4096])
-def test_windows_shorter_than_a_token(folder, text, window, monkeypatch):
+def test_counts_are_exact_with_windows_shorter_than_a_token(folder, text, window, monkeypatch):
     monkeypatch.setattr(combiner, "WINDOW", window)
     monkeypatch.setattr(combiner, "FIRST_WINDOW", window)
     some = text[:20_000] if window < 100 else text
@@ -282,7 +282,7 @@ def test_a_giant_token_is_counted_by_the_split_of_its_first_byte(folder):
 # ---- progress, reuse, errors -----------------------------------------------------------------------------
 
 
-def test_progress_tells_every_byte_once(folder, text):
+def test_progress_reports_every_byte_once(folder, text):
     told = []
     path = write(folder, text)
     run(folder, [whole(path, len(text))], TaskEnv(told.append))
@@ -321,7 +321,7 @@ def test_a_combiner_that_met_an_error_is_not_used_again(folder, text):
 
 
 @pytest.mark.parametrize("limit", [0, 100_000, 2_000_000])
-def test_a_disk_budget_that_is_too_small_is_said_and_given_back(folder, limit):
+def test_an_exceeded_disk_budget_is_reported_and_released(folder, limit):
     some = distinct(400_000)
     path = write(folder, some)
     counter = os.path.join(folder, b"counter")
@@ -358,7 +358,7 @@ def test_no_memory_is_a_budget_error_that_names_the_task(folder, text, monkeypat
     assert os.listdir(folder) == [b"in"]
 
 
-def test_whoever_is_told_the_progress_may_stop_the_task(folder, text):
+def test_the_progress_callback_can_stop_the_task(folder, text):
     class Stop(MrcoreError):
         pass
 

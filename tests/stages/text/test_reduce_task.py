@@ -78,7 +78,7 @@ def test_more_runs_than_one_merge_takes_are_first_merged_into_fewer(tmp_path, co
     assert sorted(os.listdir(os.fsencode(tmp_path))) == sorted(map(os.path.basename, runs))
 
 
-def test_passes_over_passes_of_each_partition(tmp_path, count_lines, fan_in):
+def test_each_partition_is_merged_correctly_in_several_passes(tmp_path, count_lines, fan_in):
     fan_in(3)
     texts = [words_of(index) for index in range(28)]
     runs = make_runs(tmp_path, texts, reducers=2)
@@ -120,7 +120,7 @@ def test_the_lines_are_the_same_whatever_the_memory(tmp_path, memory, passes):
     assert result.passes == passes
 
 
-def test_the_bytes_and_records_that_a_task_tells(tmp_path):
+def test_a_task_reports_its_bytes_and_records(tmp_path):
     runs, expected = spilled(tmp_path, 3)
     with RunReader(runs[0]) as reader:
         segments = reader.segments(0)
@@ -131,7 +131,7 @@ def test_the_bytes_and_records_that_a_task_tells(tmp_path):
     assert (result.passes, result.merged_bytes) == (1, 0)
 
 
-def test_only_how_many_keys_there_are(tmp_path):
+def test_a_task_that_only_counts_keys_writes_no_file(tmp_path):
     runs, expected = spilled(tmp_path, 30)
     result = run_spec(reduce_spec(memory=LEAST, number=True), tmp_path / "part", runs=runs)
     assert (result.records_out, result.bytes_out, result.check) == (expected.count(b"\n"), 0, "")
@@ -160,14 +160,14 @@ def test_top_is_by_count_then_word(tmp_path, top, least):
     assert written == b"".join(b"%s\t%d\n" % (word, -n) for n, word in best)
 
 
-def test_top_over_many_chunks_drops_what_cannot_be_among_them(tmp_path, monkeypatch):
+def test_top_over_many_chunks_drops_keys_that_cannot_qualify(tmp_path, monkeypatch):
     monkeypatch.setattr(tasks, "TOP_BUFFER_BYTES", 64)
     texts = [b" ".join(b"%d" % i for i in range(5000)), b"4999 4999 0 0 77"]
     _, written = reduce(tmp_path, make_runs(tmp_path, texts), top=4)
     assert written == b"0\t3\n4999\t3\n77\t2\n1\t1\n"
 
 
-def test_a_line_longer_than_every_buffer(tmp_path):
+def test_a_line_longer_than_every_buffer_is_written_whole(tmp_path):
     text = b"x" * 3_000_000 + b" a"
     runs = make_runs(tmp_path, [text, text])
     assert reduce(tmp_path, runs)[1] == b"a\t2\n" + b"x" * 3_000_000 + b"\t2\n"
@@ -203,7 +203,7 @@ def test_a_run_that_is_gone_is_an_input_error(tmp_path):
 
 
 @pytest.mark.parametrize("limit", [0, 50_000])
-def test_a_disk_budget_that_is_too_small_is_said_and_given_back(tmp_path, limit):
+def test_an_exceeded_disk_budget_is_reported_and_released(tmp_path, limit):
     runs, _ = spilled(tmp_path, 40)
     counter = os.fsencode(tmp_path / "counter")
     budget = DiskBudget.create(counter, limit)
@@ -222,14 +222,14 @@ def test_intermediate_files_are_counted_and_given_back(tmp_path):
     assert budget.held == 0
 
 
-def test_records_too_large_for_the_memory_are_said_and_nothing_is_left(tmp_path):
+def test_records_too_large_for_the_memory_are_reported_and_leave_no_files(tmp_path):
     runs = make_runs(tmp_path, [b"a " + b"x" * 700_000, b"b"])
     with pytest.raises(BudgetError, match=r"not enough memory to merge: .*run-0 and other sorted runs"):
         reduce(tmp_path, runs, memory=LEAST)
     assert sorted(os.listdir(tmp_path)) == ["run-0", "run-1"]
 
 
-def test_whoever_is_told_the_progress_may_stop_the_task(tmp_path):
+def test_the_progress_callback_can_stop_the_task(tmp_path):
     class Stop(MrcoreError):
         pass
 
@@ -243,7 +243,7 @@ def test_whoever_is_told_the_progress_may_stop_the_task(tmp_path):
 
 
 @pytest.mark.parametrize("count", [2, 6])
-def test_a_full_disk_in_a_merge_is_said_and_nothing_is_left(tmp_path, small_disk, fan_in, count):
+def test_a_full_disk_in_a_merge_is_reported_and_leaves_no_files(tmp_path, small_disk, fan_in, count):
     fan_in(4)
     rng = random.Random(1)
     texts = [b" ".join(b"%x" % rng.getrandbits(64) for _ in range(400_000 // count)) for _ in range(count)]

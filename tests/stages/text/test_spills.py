@@ -94,7 +94,7 @@ def test_passes_and_their_bytes_follow_from_runs_and_fan_in(tmp_path, four_at_a_
 
 
 @pytest.mark.parametrize("job", [index, distinct, lambda paths: counts(paths, KeyExtraction("unicode"))])
-def test_passes_of_other_jobs(tmp_path, four_at_a_time, job):
+def test_other_job_kinds_take_the_expected_number_of_merge_passes(tmp_path, four_at_a_time, job):
     found, _ = merge_runs(tmp_path, 17, job)
     assert found["merge_passes"] == 3
 

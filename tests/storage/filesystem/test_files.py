@@ -41,7 +41,7 @@ def test_publish_replaces_and_sync_takes_the_directory(tmp_path):
     assert {path.name: path.read_bytes() for path in tmp_path.iterdir()} == {"old": b"new"}
 
 
-def test_publish_to_a_place_that_is_not_there(tmp_path):
+def test_publishing_into_a_missing_directory_is_an_error(tmp_path):
     (tmp_path / "new").write_bytes(b"new")
     with pytest.raises(OutputExistsError, match="missing/new"):
         publish(os.fsencode(tmp_path / "new"), os.fsencode(tmp_path / "missing" / "new"))

@@ -27,7 +27,7 @@ def path(tmp_path):
     return os.fsencode(tmp_path / "file")
 
 
-def test_one_of_ours_is_opened(path):
+def test_a_file_of_the_current_user_is_opened(path):
     for flags in (os.O_RDONLY, os.O_RDWR):
         fd = open_own_file(path, flags)
         assert os.read(fd, 9) == b"kept"
@@ -56,7 +56,7 @@ def in_place_of(path, what):
 @pytest.mark.parametrize(
     "what", ["link", "fifo", "socket", "folder", "second name", pytest.param("another's", marks=needs_root)]
 )
-def test_what_is_in_its_place_is_refused(path, what):
+def test_a_link_special_file_or_foreign_file_is_refused(path, what):
     in_place_of(path, what)
     with pytest.raises(
         OSError,
@@ -70,7 +70,7 @@ def test_what_is_in_its_place_is_refused(path, what):
 
 
 @pytest.mark.parametrize("what", ["link", pytest.param("another's", marks=needs_root)])
-def test_a_folder_in_its_place_is_refused(tmp_path, what):
+def test_a_folder_in_place_of_a_file_is_refused(tmp_path, what):
     place = os.fsencode(tmp_path / "folder")
     if what == "link":
         os.symlink(tmp_path, place)
@@ -128,7 +128,7 @@ MAKERS = [make_run, make_part, make_documents, make_sealed, make_budget, make_jo
 
 @pytest.mark.parametrize("make", MAKERS)
 @pytest.mark.parametrize("what", ["link", pytest.param("another's", marks=needs_root)])
-def test_whatever_a_work_folder_holds_is_refused(tmp_path, make, what):
+def test_each_work_file_is_refused_if_it_is_a_link_or_has_another_owner(tmp_path, make, what):
     place = os.fsencode(tmp_path / "kept")
     use = make(place)
     use()
@@ -143,7 +143,7 @@ def test_whatever_a_work_folder_holds_is_refused(tmp_path, make, what):
 
 
 @needs_root
-def test_where_all_files_are_shown_as_one_users_that_one_is_us(path, monkeypatch):
+def test_a_file_system_that_shows_one_owner_for_all_files_is_trusted(path, monkeypatch):
     os.chown(path, NOBODY, NOBODY)
     with pytest.raises(PermissionError):
         open_own_file(path)
@@ -153,7 +153,7 @@ def test_where_all_files_are_shown_as_one_users_that_one_is_us(path, monkeypatch
 
 
 @pytest.mark.parametrize(("mode", "others"), [(0o700, False), (0o755, False), (0o757, True), (0o1777, True)])
-def test_who_else_may_write(tmp_path, mode, others):
+def test_write_access_of_others_follows_from_the_mode(tmp_path, mode, others):
     os.chmod(tmp_path, mode)
     fd = os.open(tmp_path, os.O_RDONLY)
     assert others_may_write(os.fstat(fd), fd) == others
@@ -161,7 +161,7 @@ def test_who_else_may_write(tmp_path, mode, others):
 
 
 @needs_root
-def test_a_group_of_ones_own_is_nobody_else(tmp_path):
+def test_write_access_for_the_own_group_does_not_count_as_access_of_others(tmp_path):
     fd = os.open(tmp_path, os.O_RDONLY)
     for group, others in ((0, False), (NOBODY, True)):
         os.chown(tmp_path, 0, group)

@@ -35,19 +35,19 @@ def corruption(path: bytes) -> str:
 
 
 @pytest.mark.parametrize("data", [b"", b"x", DATA, bytes(range(256)) * 5000], ids=len)
-def test_what_was_written_is_read_and_follows_the_grammar(path, data):
+def test_a_sealed_file_survives_a_round_trip_and_follows_the_grammar(path, data):
     write_sealed(path, data)
     with open(path, "rb") as file:
         assert file.read() == file_of(data)
     assert read_sealed(path) == data
 
 
-def test_what_is_not_there_is_none(path):
+def test_a_missing_file_reads_as_none(path):
     assert read_sealed(path) is None
     assert read_sealed(os.path.join(path, b"below")) is None
 
 
-def test_what_cannot_be_read_is_said(path):
+def test_an_unreadable_file_is_reported(path):
     os.mkdir(path)
     with pytest.raises(InputError, match="cannot read: "):
         read_sealed(path)
@@ -67,7 +67,7 @@ def test_a_file_cut_off_at_any_byte_is_refused_at_that_byte(path):
         )
 
 
-def test_a_file_with_more_behind_it_is_refused(path):
+def test_a_file_with_trailing_bytes_is_refused(path):
     with open(path, "wb") as file:
         file.write(file_of(DATA) + b"!")
     assert (
@@ -105,7 +105,7 @@ def test_arbitrary_bytes_are_no_sealed_file(tmp_path_factory, data):
             corruption(path)
 
 
-def test_a_file_is_replaced_and_what_a_crash_left_beside_it_too(path):
+def test_a_write_replaces_the_file_and_the_leftover_of_a_crash(path):
     write_sealed(path, b"old")
     with open(path + b".new", "wb") as file:
         file.write(b"half of some other " * 9)
@@ -151,7 +151,7 @@ def test_a_full_disk_leaves_the_old_file_and_nothing_else(path, monkeypatch, cal
     assert os.listdir(os.path.dirname(path)) == [b"sealed"]
 
 
-def test_a_place_that_cannot_be_written_is_said(path):
+def test_an_unwritable_location_is_reported(path):
     with pytest.raises(OutputExistsError, match=r"cannot write: .*no such file"):
         write_sealed(os.path.join(path, b"below"), DATA)
 

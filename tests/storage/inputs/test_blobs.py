@@ -21,7 +21,7 @@ def names(*contents):
     return [name_of_bytes(data) for data in contents]
 
 
-def test_what_was_put_is_there_and_for_the_next_process_too(folder):
+def test_a_stored_blob_is_readable_by_this_and_the_next_process(folder):
     store = BlobStore(folder, 100)
     (name,) = names(ONE)
     assert name not in store and is_blob_name(name)
@@ -33,7 +33,7 @@ def test_what_was_put_is_there_and_for_the_next_process_too(folder):
 
 
 @pytest.mark.parametrize("data", [ONE[:-1], ONE[:-1] + b"!", ONE + b"a"], ids=["short", "others", "long"])
-def test_other_bytes_than_the_name_says_are_refused(folder, data):
+def test_bytes_that_do_not_match_the_blob_name_are_refused(folder, data):
     store = BlobStore(folder, 100)
     (name,) = names(ONE)
     with pytest.raises(CorruptionError, match="does not match blob"), store.begin(name, len(ONE)) as writer:
@@ -54,7 +54,7 @@ def test_a_cache_keeps_for_the_next_process_only_what_it_has_synced(folder, monk
     assert os.listdir(folder) == [name_of_bytes(large).encode()]
 
 
-def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
+def test_the_least_recently_used_blob_is_evicted(folder):
     store = BlobStore(folder, 80)
     (one, two, three) = names(ONE, TWO, THREE)
     store.put(one, ONE)
@@ -65,7 +65,7 @@ def test_the_one_that_was_not_used_for_the_longest_time_leaves(folder):
     assert sorted(os.listdir(folder)) == sorted(name.encode() for name in (one, three))
 
 
-def test_what_a_job_has_pinned_stays_until_it_is_done(folder):
+def test_a_pinned_blob_stays_until_its_job_is_done(folder):
     store = BlobStore(folder, 80)
     (one, two, three) = names(ONE, TWO, THREE)
     store.pin("job", [one, two])
@@ -86,7 +86,7 @@ def test_a_part_that_a_dead_process_left_is_removed(folder):
     assert name not in BlobStore(folder, 100) and os.listdir(folder) == []
 
 
-def test_blobs_count_beside_other_files_and_make_room_if_nobody_needs_them(tmp_path):
+def test_blobs_share_the_budget_with_other_files_and_are_evicted_if_unused(tmp_path):
     folder = os.fsencode(tmp_path / "blobs")
     (one, two, three) = names(ONE, TWO, THREE)
     os.mkdir(folder)
@@ -105,7 +105,7 @@ def test_blobs_count_beside_other_files_and_make_room_if_nobody_needs_them(tmp_p
     assert budget.held == store.held == 40
 
 
-def test_a_full_disk_is_told_once_and_nothing_is_left(folder):
+def test_a_full_disk_is_reported_once_and_leaves_no_files(folder):
     store = BlobStore(folder, 100)
     with pytest.raises(DiskFullError), store.begin(name_of_bytes(b"to be"), 5) as writer:
         writer._file.close()

@@ -26,7 +26,7 @@ def content(size):
 
 
 @pytest.mark.parametrize("size", [0, 1, 4095, 4096, MAP_MIN - 1, MAP_MIN, MAP_MIN + 1])
-def test_all_bytes_are_there_mapped_from_a_mebibyte_on(place, size):
+def test_a_file_is_read_whole_and_is_mapped_from_one_mebibyte_up(place, size):
     path = place(size)
     with open_bytes(path, size) as data:
         assert isinstance(data, mmap.mmap) == (size >= MAP_MIN)
@@ -43,7 +43,7 @@ def test_a_file_that_grew_gives_the_bytes_it_was_planned_with(place, size):
 
 
 @pytest.mark.parametrize("size", [10, MAP_MIN])
-def test_a_file_that_shrank_before_it_is_opened(place, size):
+def test_a_file_that_shrank_before_it_is_opened_is_an_error(place, size):
     path = place(size)
     os.truncate(path, size - 1)
     with pytest.raises(InputError, match="changed while it was read"), open_bytes(path, size):
@@ -65,7 +65,7 @@ def test_a_file_that_shrinks_while_it_is_mapped_is_an_error_even_inside_its_last
 
 
 @pytest.mark.parametrize("is_replaced", [True, False])
-def test_a_log_that_is_rotated_after_the_job_was_planned(tmp_path, is_replaced):
+def test_a_log_rotated_after_planning_gives_its_planned_bytes(tmp_path, is_replaced):
     log = tmp_path / "app.log"
     log.write_bytes(b"old\n")
     status = log.stat()
@@ -93,12 +93,12 @@ def test_a_map_is_closed_again(place):
 
 
 @pytest.mark.parametrize("name", [b"missing", b"", b"."])
-def test_what_cannot_be_opened_as_a_file(tmp_path, name):
+def test_a_path_that_cannot_be_opened_as_a_file_is_an_input_error(tmp_path, name):
     with pytest.raises(InputError, match="cannot read"), open_input(os.path.join(os.fsencode(tmp_path), name)):
         pass
 
 
-def test_a_sample_is_what_stands_there(place):
+def test_a_sample_has_the_bytes_at_its_offset(place):
     path = place(1000)
     assert sample(path, 250, 10) == bytes(i & 0x7F for i in range(250, 260))
     assert len(sample(path, 990, 100)) == 10

@@ -83,7 +83,7 @@ def test_a_connection_that_breaks_is_replaced(port, text, monkeypatch):
 
 
 @pytest.mark.parametrize("wrong", [{"key": bytes(32)}, {"list": "input-2"}, {"number": 1}, {"addresses": ()}])
-def test_what_nobody_may_read_is_an_error_in_words(port, monkeypatch, wrong):
+def test_a_forbidden_remote_file_gives_a_clear_error(port, monkeypatch, wrong):
     monkeypatch.setattr(remote_reader, "PATIENCE_S", 0)
     with open_input(remote(port, **wrong).reference()) as fd, pytest.raises(InputError, match="does not answer"):
         read_at(fd, 10, 0)
@@ -100,7 +100,7 @@ def test_a_file_that_has_changed_is_not_read(port):
         check_remote(b"w1:/text", file)
 
 
-def test_what_is_here_comes_first(tmp_path, monkeypatch):
+def test_an_existing_local_path_takes_precedence_over_a_remote_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "a:").mkdir()
     (tmp_path / "a:/b").write_text("here")

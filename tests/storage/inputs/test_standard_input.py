@@ -30,7 +30,7 @@ def read_all():
 
 
 @pytest.mark.usefixtures("stream")
-def test_it_is_descriptor_0_until_it_is_put_aside():
+def test_standard_input_is_descriptor_0_until_it_is_set_aside():
     assert standard_input.descriptor() == 0
     assert read_all() == b"one\ntwo\n"
 
@@ -63,6 +63,6 @@ def test_a_fork_finds_nothing_on_either_descriptor():
     ("path", "is_it"),
     [(b"/dev/stdin", True), (b"/dev/fd/0", True), (b"/proc/self/fd/0", True), (b"/dev/fd/3", False), (b"-", False)],
 )
-def test_it_has_other_names(path, is_it):
+def test_path_aliases_of_standard_input_are_recognized(path, is_it):
     assert standard_input.is_named(path) is is_it
     assert standard_input.is_named(b"/proc/%d/fd/0" % os.getpid())

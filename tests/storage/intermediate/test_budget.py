@@ -25,7 +25,7 @@ def path(tmp_path):
     return os.fsencode(tmp_path / "run")
 
 
-def test_what_is_taken_is_held_until_it_is_given_back(counter, path):
+def test_reserved_bytes_are_held_until_they_are_released(counter, path):
     budget = DiskBudget.create(counter, 10 * STEP)
     taken = [budget.take(size, path) for size in (1, STEP, STEP + 1)]
     assert taken == [STEP, STEP, STEP + 1]  # small sizes are rounded up
@@ -43,7 +43,7 @@ def test_where_a_worker_has_no_room_another_one_may_have_some(counter, path):
         budget.take(STEP + 1, path)
 
 
-def test_without_a_limit_it_only_counts(counter, path):
+def test_a_budget_without_a_limit_only_counts(counter, path):
     budget = DiskBudget.create(counter, None)
     assert budget.take(1 << 50, path) == 1 << 50
     assert (budget.held, budget.peak) == (1 << 50, 1 << 50)
@@ -64,7 +64,7 @@ def test_the_last_bytes_are_given_exactly_and_one_more_is_refused(counter, path)
 
 
 @pytest.mark.parametrize("limit", [0, 1, STEP - 1])
-def test_a_limit_below_a_step(counter, path, limit):
+def test_a_limit_smaller_than_one_step_is_enforced(counter, path, limit):
     budget = DiskBudget.create(counter, limit)
     if limit:
         assert budget.take(limit, path) == limit
@@ -74,7 +74,7 @@ def test_a_limit_below_a_step(counter, path, limit):
     assert (budget.held, budget.peak) == (limit, limit)
 
 
-def test_two_that_opened_the_same_file_count_together(counter, path):
+def test_budgets_that_open_the_same_file_share_a_counter(counter, path):
     one = DiskBudget.create(counter, 3 * STEP)
     other = DiskBudget(counter, 3 * STEP)
     one.take(2 * STEP, path)
@@ -87,7 +87,7 @@ def test_two_that_opened_the_same_file_count_together(counter, path):
     assert other.held == STEP
 
 
-def test_a_counter_that_cannot_be_opened_or_made(counter, tmp_path):
+def test_a_counter_that_cannot_be_opened_or_created_is_an_error(counter, tmp_path):
     with pytest.raises(InputError, match="counter: no such file"):
         DiskBudget(counter, 1)
     with pytest.raises(OutputExistsError, match="nowhere/counter: no such file"):
@@ -146,7 +146,7 @@ def test_processes_that_take_and_give_at_once_never_have_more_than_the_limit(cou
 # ---- slots of workers ------------------------------------------------------------------------------------
 
 
-def test_what_a_dead_workers_attempt_took_is_given_back_for_it(counter, path):
+def test_bytes_reserved_by_the_attempt_of_a_dead_worker_are_released(counter, path):
     budget = DiskBudget.create(counter, None)
     budget.take(7 * STEP, path)  # the coordinator's own
     workers = [DiskBudget(counter, None, slot) for slot in (1, 2, SLOTS_MAX - 1)]
@@ -236,7 +236,7 @@ def test_a_counter_begins_with_the_bytes_that_are_there(counter, path):
         budget.take(1, path)
 
 
-def test_more_bytes_than_the_limit_must_go_before_any_are_taken(counter, path):
+def test_a_budget_above_its_limit_refuses_reservations_until_bytes_are_released(counter, path):
     budget = DiskBudget.create(counter, 100, 130)
     with pytest.raises(BudgetError):
         budget.take(1, path)
@@ -244,7 +244,7 @@ def test_more_bytes_than_the_limit_must_go_before_any_are_taken(counter, path):
     assert budget.take(30, path) == 30
 
 
-def test_a_counter_that_is_replaced_is_counted_in_by_those_who_have_it_open_alone(counter, path):
+def test_a_replaced_counter_is_independent_of_its_replacement(counter, path):
     old = DiskBudget.create(counter, None)
     new = DiskBudget.create(counter, None, 9, replace=True)
     reader = DiskBudget(counter, None, 1)
@@ -347,7 +347,7 @@ def test_an_error_of_the_close_gives_everything_back_once(counter, path, monkeyp
     assert not os.path.exists(path)
 
 
-def test_a_name_that_is_taken_takes_nothing(counter, path):
+def test_a_file_whose_name_exists_reserves_no_bytes(counter, path):
     budget = DiskBudget.create(counter, None)
     with RunWriter(path, 1, disk=budget) as run:
         run.segment(0, [b"\1a\2"], lambda: 1)

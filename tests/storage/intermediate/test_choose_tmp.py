@@ -25,11 +25,11 @@ def places(tmp_path, monkeypatch):
     return closed, workdir.MEMORY
 
 
-def test_what_can_be_written_is_taken(places, tmp_path):
+def test_a_writable_directory_is_chosen(places, tmp_path):
     assert choose_tmp(os.fsencode(tmp_path), small=True, option="--tmp") == (os.fsencode(tmp_path), False)
 
 
-def test_small_input_goes_to_memory_and_no_other(places):
+def test_only_small_input_falls_back_to_a_directory_in_memory(places):
     closed, memory = places
     assert choose_tmp(None, small=True, option="--tmp") == (memory, True)
     for asked, small in ((None, False), (closed, True)):
@@ -45,7 +45,7 @@ def test_a_variable_that_names_no_directory_is_named(tmp_path, monkeypatch, kind
         choose_tmp(None, small=True, option="--tmp")
 
 
-def test_a_job_counts_there_and_what_turns_out_large_says_where_it_may_go(places, tmp_path, monkeypatch):
+def test_a_job_runs_in_the_memory_fallback_and_advises_tmp_if_it_outgrows_it(places, tmp_path, monkeypatch):
     (tmp_path / "in").write_bytes(b"a b a")
     sink = MemorySink()
     run_verb(counts((os.fsencode(tmp_path / "in"),)), Options(0), sink)

@@ -79,7 +79,7 @@ def good(path):
     return write(path, CONTENT)
 
 
-def test_what_was_written_comes_back(path, good):
+def test_records_survive_a_round_trip(path, good):
     assert content(path) == CONTENT
     with RunReader(path) as reader:
         assert (reader.size, reader.partitions, reader.kind) == (len(good), 4, "sum")
@@ -89,7 +89,7 @@ def test_what_was_written_comes_back(path, good):
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("partitions", [0, 1, 4096])
-def test_a_file_without_records(path, partitions, kind):
+def test_a_file_without_records_has_only_a_header_and_a_trailer(path, partitions, kind):
     assert len(write(path, [[]] * partitions, kind=kind)) == HEAD + TRAILER
     assert content(path) == [[]] * partitions
     with RunReader(path) as reader:
@@ -99,7 +99,7 @@ def test_a_file_without_records(path, partitions, kind):
 @pytest.mark.parametrize(
     ("partitions", "runs"), some([(1, 300), (2, 1), (7, 13), (1000, 2), (65_536, 1)], 0, 1, 2, 3, rest="slow")
 )
-def test_many_partitions_and_many_runs_of_each(path, partitions, runs):
+def test_a_file_holds_many_partitions_with_many_runs_each(path, partitions, runs):
     """Every third partition has fewer runs, and the last has none."""
     some = [[[(b"%d" % p, r)] for r in range(runs if p % 3 else runs // 2)] for p in range(partitions - 1)] + [[]]
     write(path, some, sync=False)
@@ -134,7 +134,7 @@ def test_the_writer_tells_sizes(path):
         assert (first.block_max, second.block_max) == (first.raw_bytes, second.raw_bytes)
 
 
-def test_many_blocks_of_which_some_do_not_compress(path):
+def test_compressible_and_incompressible_blocks_survive_a_round_trip(path):
     rng = random.Random(1)
     same = b"same" * 1000
     noise = [rng.randbytes(4000) for _ in range(40)]
@@ -155,7 +155,7 @@ def test_only_empty_blocks_are_no_segment(path):
 
 @pytest.mark.parametrize("size", [BLOCK_SIZE - 1, BLOCK_SIZE, BLOCK_SIZE + 1, 1_000_000, 5 << 20])
 @pytest.mark.parametrize("noise", [False, True])
-def test_a_record_larger_than_a_block(path, size, noise):
+def test_a_record_larger_than_a_block_survives_a_round_trip(path, size, noise):
     key = random.Random(size).randbytes(size) if noise else b"z" * size
     write(path, [[[(key, 7), (b"~", 1)]]], block_records=1)
     assert content(path) == [[[(key, 7), (b"~", 1)]]]
@@ -247,13 +247,13 @@ def test_version_2_is_read(path, good):
 
 
 @pytest.mark.parametrize("data", [b"", b"mrcrun", b"\x7fELF" + b"\0" * 100, b"PK\3\4" * 30])
-def test_what_is_no_run_file_is_refused(path, data):
+def test_a_file_of_another_format_is_refused(path, data):
     replace(path, data)
     with pytest.raises(CorruptionError, match="run, byte 0: not a run file"):
         RunReader(path)
 
 
-def test_a_run_file_that_is_not_there(path, tmp_path):
+def test_a_missing_run_file_is_an_error(path, tmp_path):
     with pytest.raises(InputError, match="run: no such file"):
         RunReader(path)
     with pytest.raises(InputError, match="is a directory"):
@@ -270,7 +270,7 @@ def test_an_error_leaves_no_file(path):
     assert not os.path.exists(path)
 
 
-def test_an_error_of_what_makes_the_blocks_leaves_no_file(path):
+def test_an_error_of_the_block_producer_leaves_no_file(path):
     with pytest.raises(ZeroDivisionError), RunWriter(path, 1) as run:
         run.segment(0, (b"x" * (1 // size) for size in (1, 0)), lambda: 1)
     assert not os.path.exists(path)

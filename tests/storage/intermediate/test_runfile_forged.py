@@ -125,13 +125,13 @@ LIES = {
 }
 
 
-def test_the_forger_can_write_the_truth(path):
+def test_the_forger_can_write_a_valid_file(path):
     forge(path, [ONE, ONE], [(0, 16, 29, 1, 5, 5), (3, 45, 29, 1, 5, 5)], partitions=4)
     assert content(path) == [[[(b"abc", 1)]], [], [], [[(b"abc", 1)]]]
 
 
 @pytest.mark.parametrize("lie", LIES)
-def test_numbers_that_lie_under_right_checksums_are_noticed_and_allocate_nothing(path, lie):
+def test_forged_numbers_with_valid_checksums_are_detected_and_allocate_nothing(path, lie):
     forge(path, **LIES[lie])
     tracemalloc.start()
     try:
@@ -167,7 +167,7 @@ def merged(path):
     ],
     ids=["no number", "out of order", "cut off", "a number past 64 bits"],
 )
-def test_records_that_lie_under_right_checksums_are_noticed_by_the_merge(path, stored, said):
+def test_forged_records_with_valid_checksums_are_detected_by_the_merge(path, stored, said):
     forge(path, [block(len(stored), stored)], [(0, 16, 24 + len(stored), 1, len(stored), len(stored))])
     with pytest.raises(CorruptionError, match=f"run, segment at byte 16: a record that {said}"):
         merged(path)
@@ -179,6 +179,6 @@ def test_values_of_another_kind_are_not_merged(path):
         merged(path)
 
 
-def test_the_merge_names_the_run_as_it_is_told(path):
+def test_merge_errors_use_the_given_name_of_the_run(path):
     with pytest.raises(CorruptionError, match="named by the caller"):
         list(Merge([[b"\xff" * 9]], names=["named by the caller"]))

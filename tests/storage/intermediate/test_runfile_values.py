@@ -62,14 +62,14 @@ def test_a_run_that_was_begun_and_is_empty_leaves_nothing(path):
         assert (reader.kind, reader.check_footer()) == ("values", [])
 
 
-def test_a_record_larger_than_a_block(path):
+def test_a_record_larger_than_a_block_survives_a_round_trip(path):
     groups = [(b"k", ["x" * (BLOCK_SIZE * 3), os.urandom(BLOCK_SIZE)]), (b"l" * BLOCK_SIZE, [1])]
     write(path, groups)
     with RunReader(path) as reader:
         assert [list(read_groups(reader.blocks(segment))) for segment in reader.check_footer()] == [groups] * 2
 
 
-def test_inspect_counts_and_checks_them(path):
+def test_inspect_counts_and_checks_runs_of_values(path):
     records = write(path, GROUPS)
     lines = list(run_lines(path, blocks=False, records=0))
     assert (
@@ -78,7 +78,7 @@ def test_inspect_counts_and_checks_them(path):
     assert [line.split()[:2] for line in lines[2:]] == [["2", "0"], ["2", "1"]]
 
 
-def test_inspect_shows_their_records(path):
+def test_inspect_shows_the_records_of_runs_of_values(path):
     records = write(path, GROUPS)
     with RunReader(path) as reader:
         segment = reader.segments(2)[0]

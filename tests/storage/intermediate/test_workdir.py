@@ -28,7 +28,7 @@ def leave_behind(tmp, name=b"mrcore-1-0123dead", age=2 * YOUNG_S, lock=LOCK):
     return os.path.join(path, lock)
 
 
-def test_it_is_private_and_goes_away(tmp):
+def test_a_work_directory_is_private_and_is_removed_at_the_end(tmp):
     with temporary(tmp) as work:
         assert os.path.basename(work.path).startswith(PREFIX)
         assert stat.S_IMODE(os.stat(work.path).st_mode) == 0o700
@@ -37,7 +37,7 @@ def test_it_is_private_and_goes_away(tmp):
     assert os.listdir(tmp) == []
 
 
-def test_it_goes_away_on_an_error_too(tmp):
+def test_a_work_directory_is_removed_after_an_error(tmp):
     with pytest.raises(ZeroDivisionError), temporary(tmp):
         raise ZeroDivisionError
     assert os.listdir(tmp) == []
@@ -67,7 +67,7 @@ def test_a_signal_in_the_middle_of_removing_does_not_stop_it(tmp, monkeypatch):
     assert os.listdir(tmp) == []
 
 
-def test_nothing_is_left_when_it_cannot_be_locked(tmp, monkeypatch):
+def test_a_work_directory_that_cannot_be_locked_is_removed(tmp, monkeypatch):
     def refuse(*arguments):
         raise OSError(37, "No locks available")
 
@@ -78,25 +78,25 @@ def test_nothing_is_left_when_it_cannot_be_locked(tmp, monkeypatch):
     assert os.listdir(tmp) == []
 
 
-def test_what_is_there_already_is_refused_and_kept(tmp):
+def test_an_existing_path_is_refused_and_kept(tmp):
     with pytest.raises(OutputExistsError, match="file exists"):
         WorkDir(tmp)
     assert os.path.isdir(tmp)
 
 
-def test_a_place_that_is_not_there(tmp):
+def test_a_missing_parent_directory_is_an_error(tmp):
     with pytest.raises(OutputExistsError, match=r"cannot write: .*missing: no such file"):
         temporary(os.path.join(tmp, b"missing"))
 
 
-def test_the_sweep_takes_what_a_dead_job_left(tmp):
+def test_the_sweep_removes_the_directory_of_a_dead_job(tmp):
     leave_behind(tmp)
     with temporary(tmp) as work:
         assert os.listdir(tmp) == [os.path.basename(work.path)]
 
 
 @pytest.mark.parametrize("how", [{"age": 0}, {"name": b"mrcor-1"}, {"name": b"other"}, {"lock": b"no-lock"}], ids=str)
-def test_the_sweep_leaves_the_young_and_what_is_not_ours(tmp, how):
+def test_the_sweep_keeps_recent_and_foreign_directories(tmp, how):
     left = os.path.dirname(leave_behind(tmp, **how))
     temporary(tmp).remove()
     assert len(os.listdir(left)) == 2
@@ -132,7 +132,7 @@ def test_the_default_place_follows_tmpdir(monkeypatch, tmp):
     assert default_tmp() == b"/tmp"
 
 
-def test_one_that_is_kept_stays_and_its_lock_is_free(tmp):
+def test_a_kept_work_directory_stays_and_is_unlocked(tmp):
     with temporary(tmp) as work:
         open(work.file("journal"), "wb").close()
         work.keep()
@@ -147,7 +147,7 @@ def test_one_that_is_kept_stays_and_its_lock_is_free(tmp):
     assert os.path.isdir(work.path)
 
 
-def test_one_that_is_gone_on_with_goes_away_like_any_other(tmp):
+def test_a_resumed_work_directory_is_removed_like_any_other(tmp):
     with temporary(tmp) as work:
         work.keep()
     with WorkDir(work.path, os.open(os.path.join(work.path, LOCK), os.O_RDWR)):
@@ -155,7 +155,7 @@ def test_one_that_is_gone_on_with_goes_away_like_any_other(tmp):
     assert os.listdir(tmp) == []
 
 
-def test_clearing_leaves_the_lock_and_what_no_job_of_ours_has_made(tmp):
+def test_clearing_keeps_the_lock_and_foreign_files(tmp):
     with temporary(tmp) as work:
         for journal in (b"journal", b"journal-p1r2"):
             os.makedirs(os.path.join(work.path, journal))
@@ -171,7 +171,7 @@ def test_clearing_leaves_the_lock_and_what_no_job_of_ours_has_made(tmp):
 
 
 @pytest.mark.parametrize("sizes", [(), (0,), (1, 70_000)])
-def test_its_size_is_that_of_the_intermediate_files_in_it(tmp, sizes):
+def test_the_size_of_a_work_directory_is_that_of_its_intermediate_files(tmp, sizes):
     with temporary(tmp) as work:
         with open(work.file("p0r1.1.17"), "wb") as file:  # finished
             file.write(bytes(1000))

@@ -226,7 +226,7 @@ def test_logs_of_workers_have_names_of_their_own_whatever_workers_are_called():
     record.end("succeeded")
 
 
-def test_whoever_makes_the_mark_cancels():
+def test_creating_the_cancel_file_requests_cancellation():
     record = begin()
     assert not record.cancel_wanted()
     os.close(os.open(os.path.join(record.folder, b"cancel"), os.O_CREAT | os.O_WRONLY))

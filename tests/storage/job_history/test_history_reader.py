@@ -49,7 +49,7 @@ def test_a_job_is_running_until_it_says_how_it_ended(record):
     assert job.damage == []
 
 
-def test_an_outcome_that_there_is_not_is_none(record):
+def test_a_job_with_an_invalid_outcome_counts_as_crashed(record):
     for outcome in ("delighted", 5, None, ["succeeded"]):
         ended = JobRecord.begin({})
         ended.end("succeeded")
@@ -89,7 +89,7 @@ def test_a_torn_last_line_is_no_event_and_no_damage(record):
     assert job.damage == []
 
 
-def test_lines_that_do_not_parse_are_passed_over_and_counted(record):
+def test_unparsable_lines_are_skipped_and_counted(record):
     lines = [
         b"",
         b"[]",
@@ -122,7 +122,7 @@ def test_lines_that_do_not_parse_are_passed_over_and_counted(record):
         b'{"started":99999999999999}',
     ],
 )
-def test_a_damaged_job_json_costs_no_more_than_what_it_says(record, content):
+def test_a_job_with_damaged_json_files_is_still_listed(record, content):
     record.end("succeeded")
     write(record, "job.json", content)
     write(record, "status.json", content)
@@ -134,14 +134,14 @@ def test_a_damaged_job_json_costs_no_more_than_what_it_says(record, content):
 
 
 @each("tasks", [b"5", b'{"map":5}', b'{"map":[1]}', b'{"map":["a","b"]}', b'{"map":[true,2]}'])
-def test_forged_counts_are_none(record, tasks):
+def test_forged_counts_are_ignored(record, tasks):
     write(record, "status.json", b'{"tasks":%s}' % tasks)
     assert find_job("last").summary().tasks == {}
 
 
 @pytest.mark.parametrize("name", ["job.json", "status.json", "events.jsonl"])
 @pytest.mark.parametrize("kind", ["pipe", "link", "folder", "nothing"])
-def test_what_is_no_regular_file_is_not_read(record, name, kind, tmp_path):
+def test_only_regular_files_are_read(record, name, kind, tmp_path):
     path = Path(os.fsdecode(record.folder), name)
     path.unlink(missing_ok=True)
     (tmp_path / "else").write_bytes(b'{"verb":"else","t":1,"event":"else"}\n')
@@ -195,7 +195,7 @@ class TestFinding:
             list_jobs()
 
 
-def test_a_mark_asks_for_the_end(record):
+def test_a_cancel_request_reaches_the_job(record):
     find_job("last").request_cancel()
     find_job("last").request_cancel()
     assert record.cancel_wanted()
@@ -263,6 +263,6 @@ class TestReplay:
         assert spans == [(1, 2, "unknown", None), (2, 3, "committed", (3, 4))]
 
 
-def test_a_job_that_is_removed_while_it_is_looked_at_says_nothing(record):
+def test_a_job_that_is_removed_while_it_is_read_gives_no_data(record):
     job = StoredJob("20200101-000000-000000", b"/nowhere")
     assert (job.state, job.about, job.status(), list(job.events()), job.log_workers()) == ("crashed", {}, {}, [], [])

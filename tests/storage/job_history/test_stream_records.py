@@ -38,7 +38,7 @@ def test_the_lock_says_whether_a_stream_runs_and_the_record_how_it_ended(states)
     ]
 
 
-def test_one_that_is_damaged_or_whose_state_is_gone_counts_as_missing(states, history):
+def test_a_damaged_record_or_one_without_state_counts_as_missing(states, history):
     for state in states:
         begin_record(state, "/out")
     os.rmdir(states[0])
@@ -48,7 +48,7 @@ def test_one_that_is_damaged_or_whose_state_is_gone_counts_as_missing(states, hi
     assert [os.fsencode(one.state) for one in list_records()] == [states[1]]
 
 
-def test_the_oldest_is_removed_unless_it_runs(states, history, monkeypatch):
+def test_the_oldest_record_is_removed_unless_its_stream_runs(states, history, monkeypatch):
     monkeypatch.setattr(stream_records, "STREAMS_MAX", 1)
     disk = RealDisk(states[0])
     disk.lock()

@@ -36,7 +36,7 @@ def path(tmp_path):
     return os.fsencode(tmp_path)
 
 
-def test_what_was_appended_comes_back_in_its_order(path):
+def test_appended_records_are_recovered_in_order(path):
     with opened(path)[0] as journal:
         assert journal.append([b"a", b"", b"c\0"]) == 0
         assert journal.append([]) == 3
@@ -58,7 +58,7 @@ def test_a_new_journal_is_empty_and_private(path):
 
 
 @pytest.mark.parametrize("size", [0, 1, (1 << 20) - 65, 1 << 20, (1 << 20) + 1, 3 << 20])
-def test_records_around_the_size_of_a_read(path, size):
+def test_records_around_the_read_size_are_recovered(path, size):
     records = [b"before", bytes(range(256)) * (size // 256) + b"x" * (size % 256), b"after"]
     with opened(path)[0] as journal:
         for record in records:
@@ -67,7 +67,7 @@ def test_records_around_the_size_of_a_read(path, size):
 
 
 @given(batches=st.lists(st.lists(st.binary(max_size=40), max_size=4), max_size=5), compact_at=st.integers(0, 5))
-def test_any_batches_and_a_compaction_anywhere(tmp_path_factory, batches, compact_at):
+def test_random_batches_are_recovered_after_a_compaction_at_any_point(tmp_path_factory, batches, compact_at):
     path = os.fsencode(tmp_path_factory.mktemp("journal"))
     snapshot = None
     records = []
@@ -111,7 +111,7 @@ def test_what_was_appended_after_a_snapshot_was_taken_is_kept(path):
     assert recover(path) == Recovery(2, b"a and b", [b"c", b"d", b"e", b"f"], 0)
 
 
-def test_others_sync_and_compact_while_records_are_appended(path):
+def test_sync_and_compaction_may_run_concurrently_with_appends(path):
     journal, _ = opened(path)
     done = threading.Event()
     failed = []
@@ -161,7 +161,7 @@ def test_more_than_a_batch_may_hold_is_refused_and_nothing_is_lost(path, monkeyp
 
 
 @none_left_open()
-def test_a_full_disk_is_said_and_the_journal_recovers(path):
+def test_a_full_disk_is_reported_and_the_journal_recovers(path):
     journal, _ = opened(path)
     journal.append([b"kept"])
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -222,7 +222,7 @@ time.sleep(100)
 """
 
 
-def test_one_process_at_a_time_and_a_killed_one_lets_go(path):
+def test_the_journal_lock_is_exclusive_and_is_released_by_a_kill(path):
     command = [sys.executable, "-P", "-c", HOLD, os.fsdecode(path)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as holder:
         try:
@@ -253,7 +253,7 @@ def test_the_worked_example_of_the_page_is_what_a_journal_writes(path):
     assert content(path) == bytes.fromhex(dump)
 
 
-def test_nothing_stays_open(path):
+def test_a_journal_leaks_no_descriptors(path):
     with none_left_open():
         journal, _ = opened(path)
         journal.append([b"a"])

@@ -128,7 +128,7 @@ def thinned_out(found, count):
 
 
 @each(("is_busy", "at"), CALLS)
-def test_power_is_lost_at_any_call_and_any_blocks_survive(is_busy, at):
+def test_a_journal_recovers_from_power_loss_at_any_call_with_any_surviving_blocks(is_busy, at):
     disk, story = stopped(is_busy, at)
     for left in thinned_out(disk.after_power_loss(), 12):
         story.go_on(left)
@@ -136,7 +136,7 @@ def test_power_is_lost_at_any_call_and_any_blocks_survive(is_busy, at):
 
 @pytest.mark.slow
 @each(("is_busy", "at"), CALLS[::4])
-def test_power_is_lost_again_during_any_call_of_the_recovery(is_busy, at):
+def test_a_journal_recovers_from_a_second_power_loss_during_recovery(is_busy, at):
     disk, story = stopped(is_busy, at)
     for outcome in thinned_out(disk.after_power_loss(), 4):
         for again in itertools.count():
@@ -158,7 +158,7 @@ def test_the_process_is_killed_at_any_call_and_keeps_all_that_was_written(is_bus
 
 
 @each(("is_busy", "at"), CALLS)
-def test_any_call_fails_and_a_failed_sync_leaves_clean_pages(is_busy, at):
+def test_a_journal_recovers_from_any_failed_call_even_if_a_sync_leaves_clean_pages(is_busy, at):
     code = (errno.EIO, errno.ENOSPC)[at % 2]
     disk, story = stopped(is_busy, at, OSError(code, os.strerror(code)))
     for left in thinned_out(disk.after_power_loss(), 5):

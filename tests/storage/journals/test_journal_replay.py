@@ -41,7 +41,7 @@ def make_journal(path, *, clean):
 RECORDS = [0, 1, 4, 6, 6]  # behind each of the ends
 
 
-def test_cut_off_at_every_byte(path, unsynced):
+def test_a_journal_truncated_at_any_byte_recovers_its_complete_batches(path, unsynced):
     data, ends = make_journal(path, clean=True)
     whole = recover(path).records
     for size in range(len(data)):
@@ -57,7 +57,7 @@ def test_cut_off_at_every_byte(path, unsynced):
 
 
 @pytest.mark.parametrize("clean", [True, False])
-def test_every_byte_flipped(path, unsynced, clean):
+def test_a_flipped_byte_is_detected_at_any_position(path, unsynced, clean):
     data, ends = make_journal(path, clean=clean)
     whole = recover(path).records
     for at in range(len(data)):
@@ -74,7 +74,7 @@ def test_every_byte_flipped(path, unsynced, clean):
 
 
 @pytest.mark.parametrize("tail", [b"\0", b"\0" * 5000, b"mrcbatch" * 700, b"\xff" * 70, bytes(range(256)) * 9000])
-def test_zeros_and_garbage_behind_the_last_batch_are_cut_off(path, tail):
+def test_zeros_and_garbage_after_the_last_batch_are_truncated(path, tail):
     data, _ = make_journal(path, clean=False)
     assert recover(path, data + tail) == Recovery(2, b"snapshot", recover(path, data).records, len(tail))
     assert content(path)[:-EMPTY] == data
@@ -120,7 +120,7 @@ def forged(*batches, generation=1, first=()):
     return data
 
 
-def test_sound_checksums_over_wrong_numbers(path):
+def test_wrong_numbers_with_valid_checksums_are_detected(path):
     assert recover(path, forged((0, [b"a"]), (1, []), (1, [b"b"]))).records == [b"a", b"b"]
     with pytest.raises(CorruptionError, match="starts with record 2, expected 1"):
         recover(path, forged((0, [b"a"]), (2, [b"b"])))
@@ -152,7 +152,7 @@ def test_sound_checksums_over_wrong_numbers(path):
         (forged()[:32], "byte 32: no valid batch starts here"),
     ],
 )
-def test_what_is_no_journal(path, data, said):
+def test_a_file_of_another_format_is_refused(path, data, said):
     with pytest.raises(CorruptionError, match=said):
         recover(path, data)
     assert content(path) == data
@@ -172,7 +172,7 @@ def test_records_that_look_like_journals_are_records(path):
     assert found.dropped_bytes == len(data) - last
 
 
-def test_a_journal_of_version_1_goes_on_in_the_present_one(path):
+def test_a_version_1_journal_continues_in_the_current_version(path):
     """mrcore 0.4.0 has written the file. A snapshot had a number there."""
     data = Path(__file__).with_name("journal-version-1").read_bytes()
     assert recover(path, data) == Recovery(2, b"snapshot", [b"run", b"", b"more"], 0)

@@ -48,7 +48,7 @@ def story(disk, calls):
 
 @given(CALLS)
 @settings(max_examples=60)
-def test_it_answers_as_a_real_directory_does(tmp_path_factory, calls):
+def test_a_memory_disk_behaves_like_a_real_directory(tmp_path_factory, calls):
     real = RealDisk(os.fsencode(tmp_path_factory.mktemp("disk")))
     try:
         real.lock()

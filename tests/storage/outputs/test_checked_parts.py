@@ -45,7 +45,7 @@ def test_every_range_reads_back_as_written(tmp_path, size):
     assert read_sums(bytes(tmp_path / "linked")) == read_sums(path)
 
 
-def test_a_flipped_bit_is_an_error_for_those_who_read_its_block_and_for_nobody_else(tmp_path):
+def test_a_flipped_bit_fails_only_reads_of_its_block(tmp_path):
     path = written(tmp_path, bytes(5 * BLOCK))
     with open(path, "r+b") as file:
         file.seek(2 * BLOCK + 5)
@@ -71,7 +71,7 @@ def test_a_file_without_sound_checksums_is_not_whole(tmp_path):
         CheckedFile(path)
 
 
-def test_bytes_that_arrive_wrong_get_no_name(tmp_path):
+def test_a_part_that_arrives_corrupted_is_not_published(tmp_path):
     writer = CheckedWriter(bytes(tmp_path / "new"))
     writer.write(b"abc")
     with pytest.raises(CorruptionError):

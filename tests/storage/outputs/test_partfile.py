@@ -14,7 +14,7 @@ from mrcore.storage.outputs.partfile import PartWriter, file_check
 
 
 @pytest.mark.parametrize("sync", [True, False])
-def test_what_was_written_is_there_with_its_size_and_checksum(tmp_path, sync, monkeypatch):
+def test_a_written_part_has_its_content_size_and_checksum(tmp_path, sync, monkeypatch):
     monkeypatch.setattr(partfile, "WRITEBACK_BYTES", 10)
     path = os.fsencode(tmp_path / "part")
     pieces = [b"", b"a", b"12345678", b"b" * 100, memoryview(b"end")]
@@ -56,7 +56,7 @@ def test_an_error_inside_removes_the_file(tmp_path):
     assert not list(tmp_path.iterdir())
 
 
-def test_a_full_disk_is_said_and_leaves_nothing(tmp_path, monkeypatch):
+def test_a_full_disk_is_reported_and_leaves_no_file(tmp_path, monkeypatch):
     def full(fd):
         raise OSError(28, "No space left on device")
 
@@ -66,7 +66,7 @@ def test_a_full_disk_is_said_and_leaves_nothing(tmp_path, monkeypatch):
     assert not list(tmp_path.iterdir())
 
 
-def test_a_file_that_is_there_is_not_touched(tmp_path):
+def test_an_existing_file_is_not_touched(tmp_path):
     (tmp_path / "part").write_bytes(b"before")
     with pytest.raises(OutputExistsError):
         PartWriter(os.fsencode(tmp_path / "part"))
@@ -74,7 +74,7 @@ def test_a_file_that_is_there_is_not_touched(tmp_path):
 
 
 @pytest.mark.parametrize("size", [0, 1, 9, 10, 11, 20, 25])
-def test_a_file_that_is_there_has_the_size_and_check_that_its_writer_says(tmp_path, monkeypatch, size):
+def test_an_existing_file_has_the_size_and_checksum_that_its_writer_reported(tmp_path, monkeypatch, size):
     monkeypatch.setattr(partfile, "CHECK_BYTES", 10)
     path = os.fsencode(tmp_path / "part")
     written = os.urandom(size)
@@ -83,7 +83,7 @@ def test_a_file_that_is_there_has_the_size_and_check_that_its_writer_says(tmp_pa
     assert file_check(path) == (part.size, part.check) == (size, xxhash.xxh3_64_hexdigest(written))
 
 
-def test_what_cannot_be_read_has_no_check(tmp_path):
+def test_an_unreadable_file_has_no_checksum(tmp_path):
     with none_left_open():
         for name, said in (("nowhere", "no such file"), (".", "is a directory")):
             with pytest.raises(InputError, match=said):

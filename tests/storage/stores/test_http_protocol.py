@@ -106,7 +106,7 @@ LISTINGS = {
 
 
 @pytest.mark.parametrize("spelling", LISTINGS)
-def test_a_listing_in_any_spelling(serve, spelling):
+def test_a_listing_is_parsed_in_any_spelling(serve, spelling):
     serve(lambda request: (200, LISTINGS[spelling], {}))
     assert access.list_folder("s3://bucket/d/", deep=True) == [("s3://bucket/d/ é", 3, "tag")]
 
@@ -165,7 +165,7 @@ def test_a_message_keeps_resource_names_and_is_bounded():
 
 
 @pytest.mark.parametrize("taken_bytes", [50_000, 400_000])
-def test_only_silence_ends_the_sending(monkeypatch, taken_bytes):
+def test_an_upload_times_out_only_when_it_stalls(monkeypatch, taken_bytes):
     """Each look at the clock takes a second, in which the peer reads a little. The body fits into the send buffer."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)

@@ -17,7 +17,7 @@ def subjects(lines):
     return [" ".join(line.partition(":")[0].split()) for line in lines]
 
 
-def test_a_sound_topic(shell, clicks):
+def test_a_healthy_topic_passes_all_checks(shell, clicks):
     lines = findings(shell, 0, clicks)
     assert subjects(lines) == [
         "ok connection",
@@ -30,7 +30,7 @@ def test_a_sound_topic(shell, clicks):
     assert lines[3].endswith("2 partitions, 1 replica, up to 6 messages") and lines[4].endswith("kept for 7 d")
 
 
-def test_a_topic_that_endangers_replay(shell, kafka):
+def test_topic_settings_that_endanger_replay_get_warnings(shell, kafka):
     config = {"cleanup.policy": "compact,delete", "retention.ms": "600000", "retention.bytes": "5000000"}
     topic = kafka.new_topic(2, config=config)
     kafka.send(topic, ["a"], key="k")
@@ -39,11 +39,11 @@ def test_a_topic_that_endangers_replay(shell, kafka):
         assert words in warnings
 
 
-def test_a_missing_topic(shell, clicks):
+def test_a_missing_topic_fails_the_check(shell, clicks):
     assert f"FAIL  topic: no such topic: {clicks.rpartition('/')[2]}x" in "\n".join(findings(shell, 1, f"{clicks}x"))
 
 
-def test_an_advertised_address_that_does_not_answer(shell, kafka):
+def test_an_unreachable_advertised_address_fails_the_check(shell, kafka):
     with TcpProxy(kafka._ports["behind_proxy"], port := reserved_port()):  # the broker advertises another port
         last = findings(shell, 1, f"kafka://127.0.0.1:{port}")[-1]
     assert last.startswith(f"FAIL  advertised addresses: {kafka.proxied_brokers}") and "advertised.listeners" in last, (
@@ -51,14 +51,14 @@ def test_an_advertised_address_that_does_not_answer(shell, kafka):
     )
 
 
-def test_a_refused_login(shell, kafka):
+def test_a_refused_login_is_reported_without_the_password(shell, kafka):
     settings = kafka.secure_config | {"sasl.password": f"{PASSWORD}x"}
     (shell.folder / "login").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
     last = findings(shell, 1, "--kafka-config", "login", f"kafka://{kafka.secure_brokers}")[-1]
     assert last.startswith("FAIL  login: login refused") and PASSWORD not in last
 
 
-def test_servers_that_do_not_answer(shell, kafka, postgres):
+def test_unreachable_and_silent_servers_fail_the_check(shell, kafka, postgres):
     closed = f"127.0.0.1:{reserved_port()}"
     assert subjects(findings(shell, 1, f"kafka://{closed}")) == ["FAIL connection"]
     assert subjects(findings(shell, 1, f"postgresql://{closed}/shop")) == ["FAIL connection"]
@@ -66,7 +66,7 @@ def test_servers_that_do_not_answer(shell, kafka, postgres):
         assert subjects(findings(shell, 1, f"kafka://127.0.0.1:{silent.getsockname()[1]}"))[-1] == "FAIL login"
 
 
-def test_a_database(shell, database, shop):
+def test_the_doctor_describes_a_table_and_reports_a_missing_password(shell, database, shop):
     database.run("create table totals (name text primary key)")
     assert "ok    table: public.totals: name text; unique (name)" in findings(shell, 0, shop, "--table", "totals")
     del shell.env["PGPASSWORD"]

@@ -34,7 +34,7 @@ def test_a_job_copies_a_topic_to_a_table(serve, database, clicks, target, shop):
     assert b"not allowed" in service.command("submit", "convert", clicks, "-o", target).stderr
 
 
-def test_a_stream_with_its_state_in_a_store(serve, monkeypatch, minio, kafka, database, clicks, shop):
+def test_the_service_runs_a_stream_with_its_state_in_a_store(serve, monkeypatch, minio, kafka, database, clicks, shop):
     store = minio.fresh()
     for name, value in store.env.items():
         monkeypatch.setenv(name, value)

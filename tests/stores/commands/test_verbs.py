@@ -62,7 +62,7 @@ def test_head_and_schema_look_at_a_topic(run, clicks):
     assert run("head", "--start", "latest", clicks) == ["user,n,note"]
 
 
-def test_head_does_not_read_on(run, kafka):
+def test_head_stops_reading_after_its_rows(run, kafka):
     topic = kafka.new_topic()
     kafka.send(topic, [*[{"n": n, "pad": "x" * 100} for n in range(50_000)], b"malformed"])
     assert run("head", "-n", "1", f"{kafka.url}/{topic}")[1].startswith("0,x")
@@ -114,7 +114,7 @@ def test_batch_jobs_write_to_topics_and_tables(run, kafka, database, clicks, tar
     assert database.run("select * from top, users order by 3") == [("be", 6, "a"), ("be", 6, "b")]
 
 
-def test_python_jobs_read_and_write_them(run, shell, database, clicks, shop):
+def test_python_jobs_read_topics_and_write_tables(run, shell, database, clicks, shop):
     assert run("run", "jobs.py:totals", clicks) == ["user,total", "a,6", "b,9"]
     run("run", "jobs.py:totals", clicks, "-o", shop, "--table", "totals", "--create")
     run("run", "jobs.py:saved", clicks, "--", shop)

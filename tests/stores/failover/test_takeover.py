@@ -146,7 +146,7 @@ def job(paths):
 """
 
 
-def test_the_commands(bucket, shell, tmp_path):
+def test_stream_commands_work_on_a_state_in_a_store(bucket, shell, tmp_path):
     (shell.folder / "job.py").write_text(JOB)
     shell.env["PYTHONPATH"] += os.pathsep + os.path.dirname(failover_streams.__file__)
     url = f"{bucket.url}/"

@@ -14,7 +14,7 @@ from tests.stores.kafka_avro.messages import letters_in, logical, record, serial
 NUMBER = record(seconds="long")
 
 
-def test_a_topic_with_all_settings_in_one_file(kafka, registry, got, state, tmp_path, monkeypatch):
+def test_an_avro_topic_is_read_with_all_settings_from_one_file(kafka, registry, got, state, tmp_path, monkeypatch):
     topic = kafka.new_topic(2)
     schema = record(at=logical("long", "timestamp-millis"), user="string")
     start = datetime.datetime(2026, 1, 1, tzinfo=datetime.UTC)
@@ -115,7 +115,7 @@ def test_confluents_deserializers_wait_for_the_registry(kafka, registry, got, st
 
 
 @pytest.mark.parametrize("form", ["avro", "json", "json with schemas"])
-def test_debezium(kafka, registry, got, state, form):
+def test_debezium_change_events_are_read(kafka, registry, got, state, form):
     topic = kafka.new_topic()
     price = Decimal if form == "avro" else str  # as with decimal.handling.mode=string
     rows = [{"id": 1, "price": price("1.50")}, {"id": 1, "price": price("2.25")}]

@@ -133,7 +133,7 @@ def test_a_stream_keeps_its_schemas_until_an_upgrade(logs, registry, got, state,
     assert got.column("quantity") == [1, 1, 5, 5]
 
 
-def test_a_field_that_disappears_without_a_default(logs, registry, got, state):
+def test_a_removed_field_without_a_default_fails_only_if_it_is_read(logs, registry, got, state):
     logs.append(written(registry, record(id="long", price="int"), [{"id": 1, "price": 3}]))
     rows = read(logs, registry, follow=True)
     logs.append(written(registry, ID, [{"id": 2}]))

@@ -58,7 +58,7 @@ def read(logs, registry, **arguments):
 
 
 @pytest.mark.parametrize("writer", ["apache", "confluent"])
-def test_every_type(logs, registry, got, state, writer):
+def test_every_avro_type_gives_its_value_and_column_type(logs, registry, got, state, writer):
     schema = record(**{name: field[0] for name, field in FIELDS.items()})
     values = [{name: field[1] for name, field in FIELDS.items()}]
     logs.append(written(registry, schema, values) if writer == "apache" else serialized(registry, "t", schema, values))
@@ -84,7 +84,7 @@ def test_every_type(logs, registry, got, state, writer):
         (logical("long", "stardate"), 7, 7),
     ],
 )
-def test_messages_that_are_no_records_and_rare_types(logs, registry, got, state, kind, body, expected):
+def test_non_record_messages_and_rare_types_become_a_value_column(logs, registry, got, state, kind, body, expected):
     schema_id = registry.register("logs-value", kind if isinstance(kind, dict) else f'"{kind}"')
     logs.append([header(schema_id) + (body if isinstance(body, bytes) else encoded("long", body))])
     got.start(read(logs, registry), state).drain()
@@ -144,7 +144,7 @@ def test_a_field_evolves_between_string_and_bytes(logs, registry, got, state):
     assert got.rows == 2 * [{"a": "abcd", "b.c": b"abcd"}]
 
 
-def test_references_and_several_kinds_of_events(logs, registry, got, state):
+def test_schema_references_and_several_event_types_are_read(logs, registry, got, state):
     def reference(name):
         return {"name": f"shop.{name}", "subject": f"shop/{name}", "version": 1}
 

@@ -70,7 +70,7 @@ def test_a_job_ends_in_front_of_an_open_transaction_and_says_so(kafka, capfd, be
     assert f"open transaction: the job reads the messages before offset {before}," in capfd.readouterr().err
 
 
-def test_empty_and_expired_partitions(kafka):
+def test_a_job_reads_topics_with_empty_and_expired_partitions(kafka):
     topic = kafka.new_topic(3)
     assert numbers(kafka.brokers, topic).collect(HERE) == []
     for partition in 0, 1:
@@ -80,7 +80,7 @@ def test_empty_and_expired_partitions(kafka):
     assert numbers(kafka.brokers, topic).collect(HERE) == kafka.rows(topic) == rows(2, 5)
 
 
-def test_a_compacted_topic(kafka, tmp_path):
+def test_a_job_reads_a_compacted_topic(kafka, tmp_path):
     config = {"cleanup.policy": "compact", "segment.ms": "10", "min.cleanable.dirty.ratio": "0.001"}
     topic = kafka.new_topic(config=config)
     kafka.send(topic, rows(300), key="many")
@@ -96,7 +96,7 @@ def test_a_compacted_topic(kafka, tmp_path):
     assert result.counters["tombstones_skipped"] == 1
 
 
-def test_a_time_some_partitions_and_several_topics_with_metadata(kafka):
+def test_a_job_reads_chosen_partitions_of_several_topics_from_a_time_with_metadata(kafka):
     topics = [kafka.new_topic(3), kafka.new_topic(3)]
     producer = kafka.producer()
     now_s = int(time.time())
@@ -177,7 +177,7 @@ def test_messages_that_arrive_during_a_job_are_not_read(kafka, topic, tmp_path):
 
 
 @pytest.mark.parametrize("count", [None, 0, 3, 30])
-def test_a_topic_that_is_deleted_or_created_again_during_a_job(kafka, topic, tmp_path, count):
+def test_a_topic_deleted_or_recreated_during_a_job_is_an_error(kafka, topic, tmp_path, count):
     def recreate():
         kafka.delete_topic(topic)
         if count is not None:
@@ -189,7 +189,7 @@ def test_a_topic_that_is_deleted_or_created_again_during_a_job(kafka, topic, tmp
         numbers(kafka.brokers, topic).map(step).collect(HERE)
 
 
-def test_messages_that_expire_during_a_job(kafka, topic, tmp_path):
+def test_messages_that_expire_during_a_job_are_an_error(kafka, topic, tmp_path):
     error = pytest.raises(mr.InputError, match=f"expired: kafka://{topic}/1: .* offset 0, but .* has offsets 4 to 9")
     with between_partitions(tmp_path, lambda: kafka.expire(topic, 1, 4)) as step, error:
         numbers(kafka.brokers, topic).map(step).collect(HERE)
@@ -220,7 +220,7 @@ def test_a_job_is_resumed_after_a_long_outage(kafka, topic, tmp_path, monkeypatc
     assert mr.read_jsonl(tmp_path / "out").collect(HERE) == rows(20)
 
 
-def test_a_job_up_to_the_cut_of_a_running_stream(kafka, topic, tmp_path):
+def test_a_job_reads_up_to_the_cut_of_a_running_stream(kafka, topic, tmp_path):
     data = numbers(kafka.brokers, topic, follow=True)
     got = Collected()
     stream = got.start(data, tmp_path / "state")

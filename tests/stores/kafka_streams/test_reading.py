@@ -76,7 +76,7 @@ class TestKafkaSource(SourceContract):
         return lambda partition, values: kafka.send(source.topics[0], values, partition)
 
 
-def test_a_drain_ends_behind_markers_and_takes_no_aborted_message(kafka, got, state):
+def test_a_drain_ends_after_markers_and_takes_no_aborted_message(kafka, got, state):
     topic = kafka.new_topic()
     with transaction(kafka, topic, rows(5)):
         pass
@@ -124,7 +124,7 @@ def test_expired_offsets_fail_with_both_offsets_unless_they_may_be_skipped(kafka
     assert got.column("n") == [0, 1, 2, 3, 4, 8, 9]
 
 
-def test_offsets_that_expire_under_a_running_stream(kafka, got, state):
+def test_offsets_that_expire_under_a_running_stream_are_an_error(kafka, got, state):
     topic = kafka.new_topic()
     kafka.send(topic, rows(5))
     with kafka.proxy() as proxy:
@@ -173,7 +173,7 @@ def test_new_partitions_are_read_from_their_beginning(kafka, got, state):
     assert got.rows == rows(5, 10)
 
 
-def test_metadata_and_a_start_time_in_several_topics(kafka, got, state):
+def test_a_stream_reads_several_topics_from_a_start_time_with_metadata(kafka, got, state):
     topics = sorted([kafka.new_topic(2), kafka.new_topic(2)])
     noon = datetime.datetime.now().replace(microsecond=0)
     noon_ms = int(1000 * noon.replace(tzinfo=datetime.UTC).timestamp())
@@ -202,7 +202,7 @@ def test_a_binary_key_needs_its_type(kafka, got, tmp_path):
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
-def test_large_and_compressed_messages(kafka, got, state, codec):
+def test_large_and_compressed_messages_are_read(kafka, got, state, codec):
     topic = kafka.new_topic(config={"max.message.bytes": str(8 << 20)})
     producer = kafka.producer({"message.max.bytes": 8 << 20, "compression.type": codec})
     texts = ["a", "b" * (3 << 20), "c"]
@@ -255,7 +255,7 @@ def test_a_stream_outlives_a_restart_of_the_broker(kafka, got, state):
     assert got.rows == rows(10)
 
 
-def test_tls_and_sasl_and_the_password_is_nowhere(kafka, got, state, tmp_path, capfd):
+def test_tls_and_sasl_work_and_do_not_leak_the_password(kafka, got, state, tmp_path, capfd):
     topic = kafka.new_topic()
     kafka.send(topic, rows(5))
     dataset = numbers(kafka.secure_brokers, topic, config=kafka.secure_config)

@@ -12,7 +12,9 @@ ROWS = 6000
 
 
 @pytest.mark.parametrize("is_in_store", [False, True])
-def test_a_partly_committed_epoch_of_random_rows(kafka, database, bucket, tmp_path, monkeypatch, is_in_store):
+def test_a_partly_committed_epoch_of_random_rows_neither_loses_nor_repeats_rows(
+    kafka, database, bucket, tmp_path, monkeypatch, is_in_store
+):
     monkeypatch.delenv("MRCORE_STRICT_REPLAY")
     monkeypatch.setattr(sink, "TRANSACTION_ROWS", 1)  # a transaction for each batch
     commit = transactions.Transactions.commit

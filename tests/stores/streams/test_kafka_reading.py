@@ -96,7 +96,7 @@ def test_a_key_that_does_not_fit_is_a_dead_letter(kafka, tmp_path):
 
 
 @pytest.mark.parametrize(("start", "expected"), [("latest", ["debit", "credit"]), ("high_watermark", ["credit"])])
-def test_a_start_during_a_transaction(kafka, tmp_path, start, expected):
+def test_a_stream_can_start_during_an_open_transaction(kafka, tmp_path, start, expected):
     topic = topic_with(kafka, [(None, "old", [])])
     producer = kafka.producer({"transactional.id": uuid.uuid4().hex})
     producer.init_transactions(60)

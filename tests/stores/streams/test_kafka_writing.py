@@ -25,7 +25,7 @@ SCHEMA = "k string, gone bool, v string, ts timestamp, trace binary"
         (False, {"encode": lambda row: " ".join([*row, row["v"]])}, b"k v ts z"),
     ],
 )
-def test_tombstones_headers_and_timestamps(kafka, tmp_path, follow, form, last_value):
+def test_tombstones_headers_and_timestamps_are_written(kafka, tmp_path, follow, form, last_value):
     topic = kafka.new_topic()
     options = {"key": "k", "delete": "gone", "timestamp": "ts", "headers": {"trace-id": "trace", "n": mr.lit(7)}}
     write_rows(kafka, topic, tmp_path, CHANGES, SCHEMA, follow=follow, **options, **form)
@@ -54,7 +54,7 @@ def test_headers_that_were_read_are_written_unchanged(kafka):
 
 
 @pytest.mark.parametrize("follow", [False, True])
-def test_each_kind_of_refused_row_is_one_letter(kafka, tmp_path, follow):
+def test_each_kind_of_refused_row_gives_one_dead_letter(kafka, tmp_path, follow):
     limits = {"max.message.bytes": "2000", "cleanup.policy": "compact", "message.timestamp.before.max.ms": "3600000"}
     topic = kafka.new_topic(config=limits)
     faults = [

@@ -171,7 +171,7 @@ def test_a_search_keeps_all_text_and_few_subtransactions(database):
 
 
 @pytest.mark.parametrize("epoch_rows", [11, 150])
-def test_the_table_is_that_of_single_rows_for_any_epochs(database, dsn, epoch_rows):
+def test_the_table_matches_row_by_row_application_for_any_epochs(database, dsn, epoch_rows):
     database.run("""create domain digits as numeric not null;
         create table t (id int unique nulls not distinct, v digits check (v > 0), is_old bool default false);
         insert into t select generate_series(0, 39), 1, true""")
@@ -240,7 +240,7 @@ def test_each_epoch_uses_the_definition_that_it_has_waited_for(database, dsn):
             assert stored(database) == [(1, value), (2, value)]
 
 
-def test_row_level_security(database, unprivileged_dsn):
+def test_row_level_security_is_checked_and_respected(database, unprivileged_dsn):
     database.run(f"{TABLE} alter table t enable row level security; grant insert (id, v) on t to public")
     assert "row-level security allows no INSERT" in repr(check_database(unprivileged_dsn, "t"))
     with pytest.raises(mr.UsageError, match="allows no INSERT"), writer(unprivileged_dsn):

@@ -28,7 +28,7 @@ from mrcore.windowing.times import TIME_MAX, TIME_MIN
 MINUTE_US = 60_000_000
 
 
-def test_an_epoch_that_gives_other_rows_than_before():
+def test_a_differing_replay_is_published_with_both_new_and_journalled_outputs_listed():
     rows = Output("part-00000.csv", 1, 9, "a")
     ledger = Ledger(Options(), [Epoch(1, (), 5, (rows,))])
     ledger.begin(0)
@@ -36,7 +36,7 @@ def test_an_epoch_that_gives_other_rows_than_before():
     assert ledger.handle(Staged(0, 1, ()), 0)[0] == Publish(1, (), (rows,))
 
 
-def test_an_epoch_that_is_missing_from_the_journal():
+def test_an_epoch_missing_from_the_journal_is_a_corruption_error():
     with pytest.raises(CorruptionError, match="the journal has epoch 2, expected 1"):
         Ledger(Options(), [Epoch(2, (), 5, ())]).begin(0)
 
@@ -50,7 +50,7 @@ def test_a_partition_that_has_grown_again_is_read_at_once():
     assert [type(one) for one in ledger.handle(Found(("a",)), 0)] == [Cut]
 
 
-def test_workers_that_die_again_and_again():
+def test_repeated_worker_deaths_in_one_epoch_fail_the_stream():
     ledger = Ledger(Options(), workers=2)
     ledger.begin(0)
     for minute in (0, 3, 6, 9, 12, 13):
@@ -59,7 +59,7 @@ def test_workers_that_die_again_and_again():
         ledger.handle(Lost(0), 14 * MINUTE_US)
 
 
-def test_workers_that_die_now_and_then():
+def test_occasional_worker_deaths_only_cause_restarts():
     ledger = Ledger(Options(snapshot_us=0))
     ledger.begin(0)
     for epoch in range(1, 20):
@@ -95,7 +95,7 @@ def with_rows(due, **options):
     [(TIME_MIN, {}), (5, {"is_paced": True}), (TIME_MAX, {"is_paced": True, "early_us": 2, "snapshot_us": 2})],
     ids=["single rows", "a window", "early rows and a snapshot"],
 )
-def test_an_epoch_lasts_its_least_time(due, options):
+def test_an_epoch_lasts_at_least_its_minimum_duration(due, options):
     ledger = with_rows(due, **options)
     assert ledger.handle(Found(("a",)), 10) == [], "although the file has grown again"
     assert ledger.wait_us(10) == 99_990

@@ -23,13 +23,13 @@ def play(seeds):
     return happened
 
 
-def test_no_story_of_a_stream_breaks_a_law():
+def test_no_stream_simulation_breaks_an_invariant():
     assert play(range(SEEDS)).keys() >= TRANSITIONS | {"died.before a commit", "died.after a commit"}
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(3600)
-def test_no_story_of_many_breaks_a_law(record_property):
+def test_invariants_hold_in_many_stream_simulations(record_property):
     """And in some of them, the coordinator dies behind each action."""
     happened = play(range(SEEDS, SOAK_SEEDS))
     assert happened.keys() >= TRANSITIONS | DEATHS

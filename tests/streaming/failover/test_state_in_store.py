@@ -68,7 +68,7 @@ def crash(stream, monkeypatch):
 
 
 @pytest.mark.parametrize("workers", [1, 2])
-def test_open_windows_go_on_after_a_stop_and_after_a_crash(tmp_path, monkeypatch, workers):
+def test_open_windows_resume_after_a_stop_and_after_a_crash(tmp_path, monkeypatch, workers):
     log = Log(tmp_path)
     log.send_clicks(250)
     has_read(submit(tmp_path, state=URL, workers=workers), 250).stop()
@@ -239,7 +239,7 @@ def test_a_holder_recovers_if_another_process_has_written_its_next_entry(tmp_pat
     assert StoreJournal.append is append and found_counts(tmp_path) == expected_counts(tmp_path)
 
 
-def test_the_tables_of_a_join_travel_also_after_a_refresh(tmp_path, monkeypatch, objects):
+def test_join_tables_reach_the_successor_even_after_a_refresh(tmp_path, monkeypatch, objects):
     def name_users(name):
         (tmp_path / "new.csv").write_text("user,name\n" + "".join([f"{user},{name}\n" for user in range(50)]))
         (tmp_path / "new.csv").replace(tmp_path / "users.csv")
@@ -266,7 +266,7 @@ def test_the_tables_of_a_join_travel_also_after_a_refresh(tmp_path, monkeypatch,
     assert names() == before and len(list((objects / "files").iterdir())) == 2  # a table, and the sink's cursor
 
 
-def test_a_view_and_a_function_go_on(tmp_path, monkeypatch):
+def test_a_view_and_a_function_resume_from_a_stored_state(tmp_path, monkeypatch):
     monkeypatch.setattr(store_folder, "NOTES_S", 0)
     seen = []
 
@@ -305,7 +305,7 @@ def test_dead_letters_are_in_the_store_once(tmp_path, monkeypatch, capsys):
 
 
 @pytest.mark.parametrize("failing_write", [None, 1, 2, 3, 4, 5])
-def test_an_upgrade_after_a_crash_is_whole_or_not_there(tmp_path, monkeypatch, failing_write):
+def test_an_upgrade_after_a_crash_is_atomic(tmp_path, monkeypatch, failing_write):
     log = Log(tmp_path)
     log.send_clicks(3)
     crash(has_read(submit(tmp_path, state=URL, factor=2, snapshot="1h"), 3), monkeypatch)
@@ -400,7 +400,7 @@ def test_a_store_that_ignores_conditions_is_refused(tmp_path, objects):
         (lambda at: submit(at, state="file:///state"), "use the plain path"),
     ],
 )
-def test_what_another_machine_lacks_is_refused(tmp_path, objects, start, message):
+def test_resources_that_another_machine_lacks_are_refused(tmp_path, objects, start, message):
     Log(tmp_path).send_clicks(1)
     with pytest.raises(mr.UsageError, match=message):
         start(tmp_path)

@@ -17,7 +17,7 @@ CASES = {
 
 
 @pytest.mark.parametrize("seeds", [range(60), pytest.param(range(60, 3000), marks=pytest.mark.soak)])
-def test_what_any_holder_has_published_stays_in_the_journal(seeds):
+def test_epochs_published_by_any_holder_stay_in_the_journal(seeds):
     happened = sum([play_seed(StoreWorld, seed).happened for seed in seeds], Counter())
     assert happened.keys() == CASES
 

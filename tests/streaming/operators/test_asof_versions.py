@@ -38,7 +38,7 @@ def test_a_late_version_revives_a_key_only_if_it_is_newer_than_the_deletion(tmp_
 
 
 @pytest.mark.parametrize("seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 8)]])
-def test_random_versions_through_crashes_and_rescaling(tmp_path, seed):
+def test_random_versions_join_correctly_through_crashes_and_rescaling(tmp_path, seed):
     draw = random.Random(seed)
     grace = [None, 0, 20, 300][seed % 4]
     tolerance = 500 if seed % 3 == 2 else None
@@ -81,7 +81,7 @@ def test_deleted_keys_leave_the_checkpoint(tmp_path, grace, bytes_a_key):
 
 
 @pytest.mark.parametrize("has_event_time", [False, True])
-def test_deletions_of_nested_values_in_a_batch_job(has_event_time):
+def test_a_batch_job_applies_deletions_to_rows_with_nested_values(has_event_time):
     left = mr.from_dict({"t": [0, 1, 2, 3], "gone": [7] * 4})
     right = mr.from_dict({"t": [1, 2, 3], "tags": [["a"], ["b"], []], "gone": [None, True, False]})
     if has_event_time:

@@ -78,7 +78,7 @@ SECOND = {
 @pytest.mark.sampled(11)
 @pytest.mark.parametrize("second", SECOND)
 @pytest.mark.parametrize("first", FIRST)
-def test_a_window_behind_an_operator(tmp_path, first, second):
+def test_a_window_after_an_operator_gives_the_rows_of_the_reference(tmp_path, first, second):
     program, answer = FIRST[first]
     window, window_answer = SECOND[second]
     sources = sources_of(program, punctual(1))
@@ -166,7 +166,7 @@ CHAINS = {
 
 @pytest.mark.sampled(9)
 @pytest.mark.parametrize("name", CHAINS)
-def test_a_chain(tmp_path, name):
+def test_a_chain_of_operators_gives_the_rows_of_the_reference(tmp_path, name):
     program, answer = CHAINS[name]
     sources = punctual(2)
     wanted = expected(answer, sources)

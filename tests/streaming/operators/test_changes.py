@@ -34,7 +34,7 @@ def last_counts(out):
     ],
     ids=["words", "unicode", "ngrams", "lines"],
 )
-def test_the_last_numbers_are_those_of_files(tmp_path, keys):
+def test_the_final_numbers_match_a_batch_job(tmp_path, keys):
     draw = random.Random(7)
     log = tmp_path / "a.log"
     lines = [" ".join(draw.choices(["The", "the", "cat", "sät", "on"], k=draw.randrange(6))) for _ in range(900)]
@@ -70,7 +70,7 @@ GROUPS = {
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", GROUPS)
-def test_the_last_rows_of_groups_are_those_of_files(tmp_path, monkeypatch, name):
+def test_the_final_rows_of_groups_match_a_batch_job(tmp_path, monkeypatch, name):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     for part in range(2):
         draw = random.Random(part)
@@ -98,7 +98,7 @@ def test_the_last_rows_of_groups_are_those_of_files(tmp_path, monkeypatch, name)
 
 
 @pytest.mark.parametrize("memory", [None, 1 << 16], ids=["memory", "disk"])
-def test_different_rows_come_once(tmp_path, monkeypatch, memory):
+def test_distinct_rows_are_emitted_once(tmp_path, monkeypatch, memory):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     if memory is not None:
         made = RunningTotals.__init__
@@ -113,7 +113,7 @@ def test_different_rows_come_once(tmp_path, monkeypatch, memory):
     assert sorted(line for text in texts for line in text) == sorted(set(rows))
 
 
-def test_changes_come_directly_behind_the_aggregates(tmp_path):
+def test_changes_must_directly_follow_the_aggregates(tmp_path):
     (tmp_path / "0.csv").write_text("shop,v\na,1\n")
     groups = sales(tmp_path, follow=True).group_by("shop").agg(n=mr.count())
     for rows in (groups.where(mr.col("n") > 3).changes(), sales(tmp_path, follow=True).changes()):
@@ -135,7 +135,7 @@ def users_in_files(folder):
 @pytest.mark.parametrize(
     ("action", "where"), thinned(["Close", "WriteJournal", "Publish", "Seal", "Compact"], ["before", "behind"])
 )
-def test_groups_of_a_stream_that_dies_at_an_action(tmp_path, action, where):
+def test_groups_are_correct_after_a_crash_at_any_action(tmp_path, action, where):
     """Twice, so that a run begins with several files of state."""
     observer = Observer(tmp_path / "out")
     observer.start()

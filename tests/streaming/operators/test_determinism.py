@@ -78,7 +78,7 @@ NAMES = list(operators(None))
 @pytest.mark.sampled(21)
 @pytest.mark.parametrize("workers", [(1,), (2,), (3,), (4,), (3, 1, 4, 2)], ids=str)
 @pytest.mark.parametrize("name", NAMES)
-def test_any_interleaving_and_any_workers(tmp_path, name, workers):
+def test_results_do_not_depend_on_the_interleaving_or_the_workers(tmp_path, name, workers):
     program, answer = operators(tmp_path)[name]
     sources = sources_of(program, random_sources(8, count=150, partitions=3, keys=12))
     streamed(Inputs(tmp_path, sources), program, seed=sum(workers), workers=workers, pieces=16 // len(workers))
@@ -124,7 +124,7 @@ def grow_until_published(inputs, draw, share, pid):
         pytest.param(100, marks=[pytest.mark.soak, pytest.mark.timeout(1800)]),
     ],
 )
-def test_a_stream_of_all_operators_is_killed(tmp_path, monkeypatch, kills):
+def test_a_stream_of_all_operators_survives_kills(tmp_path, monkeypatch, kills):
     """Each run has 1 to 4 workers. In some, one of them is killed before the stream is."""
     monkeypatch.setenv("TMPDIR", str(tmp_path))  # a kill during the refresh of a table leaves that job's files
     draw = random.Random(kills)

@@ -58,7 +58,7 @@ def test_a_skipped_row_leaves_state_timers_and_output_as_they_were(tmp_path, fol
 
 
 @MODES
-def test_more_failures_than_allowed_end_it(tmp_path, follow):
+def test_more_failures_than_allowed_end_the_stream(tmp_path, follow):
     with pytest.raises(mr.MrcoreError, match="ZeroDivisionError"):
         run(tmp_path, lambda self, key, row, ctx: 1 // 0, follow=follow, skip_bad=2)
 
@@ -77,7 +77,7 @@ def test_state_that_cannot_be_pickled_is_never_skipped(tmp_path, follow):
 
 
 @MODES
-def test_state_that_is_too_large_for_one_key(tmp_path, follow):
+def test_oversized_state_of_one_key_is_a_budget_error(tmp_path, follow):
     def on_row(self, key, row, ctx):
         ctx.state = "x" * 12_000_000
 

@@ -103,7 +103,7 @@ def test_values_of_undeclared_types_give_what_python_makes_of_them(tmp_path, kin
 
 
 @pytest.mark.parametrize("function", ["filter", "map"])
-def test_events_that_come_again_are_left_out_behind_functions(tmp_path, function):
+def test_duplicate_events_are_dropped_after_functions(tmp_path, function):
     rows = timed(FUNCTIONS[function](source())).distinct("user", "v", within="20ms")
     check_same(rows.window(WINDOWS["tumbling"]).agg(n=mr.count(), s=mr.sum("v")), tmp_path)
 
@@ -118,7 +118,7 @@ def upsert(table, rows):
 @pytest.mark.slow
 @pytest.mark.parametrize("how", [{}, {"grace": "9ms"}, {"early": "1s"}, {"grace": "9ms", "early": "1s"}], ids=str)
 @pytest.mark.parametrize("windows", WINDOWS)
-def test_a_snapshot_of_python_windows_goes_on_in_native_ones(tmp_path, windows, how):
+def test_a_snapshot_of_python_windows_resumes_in_native_windows(tmp_path, windows, how):
     rows = timed(source().flat_map(lambda row: [row, {**row, "v": 7}] if row["v"] == 1 else [row]))
     rows = rows.distinct("ts", "user", within="5ms") if "grace" in how else rows
     groups = rows.window(WINDOWS[windows], **how).group_by("user").agg(n=mr.count(), all=mr.collect("v"))

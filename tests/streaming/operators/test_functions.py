@@ -85,7 +85,7 @@ def test_functions_that_do_nothing_are_refused(tmp_path):
         rows.submit(mr.ForEachEpoch("print"), state=tmp_path / "other")
 
 
-def test_pairs_and_rows_without_columns(tmp_path):
+def test_a_sink_function_gets_pairs_and_rows_without_a_schema(tmp_path):
     (tmp_path / "in0.csv").write_text("ts,user\n1,a b\n2,a\n")
     found = []
     end = mr.ForEachEpoch(lambda epoch, rows: found.extend(rows))

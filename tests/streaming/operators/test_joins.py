@@ -129,7 +129,7 @@ def test_int_keys_match_equal_float_keys(tmp_path, method):
     check(tmp_path, program, wanted, sources, schemas, workers=(2,), pieces=2)
 
 
-def test_keys_of_two_columns_with_other_names_on_the_right(tmp_path):
+def test_a_join_takes_two_key_columns_with_other_names_on_the_right(tmp_path):
     def program(a, b):
         a = a.with_columns(rest=mr.col("v") % 2)
         b = b.with_columns(odd=mr.col("v") % 2).rename({"k": "key"})
@@ -190,7 +190,7 @@ def test_an_asof_join_gives_the_rows_of_nested_loops(tmp_path, tolerance, allows
 
 
 @pytest.mark.slow
-def test_an_asof_join_without_a_key(tmp_path):
+def test_an_asof_join_without_a_key_matches_the_reference(tmp_path):
     compare(tmp_path, lambda a, b: a.join_asof(b, on="ts"), lambda a, b: reference.asof_join(a, b, by=()), workers=(2,))
 
 

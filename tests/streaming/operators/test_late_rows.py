@@ -76,7 +76,7 @@ def test_each_row_is_in_a_session_or_late(tmp_path, monkeypatch, name):
     assert lines_of(tmp_path / "late") == sorted(f"{row['ts']},{row['user']}" for row in late)
 
 
-def test_late_rows_of_fixed_windows_by_key(tmp_path):
+def test_late_rows_need_a_key_for_sessions_but_not_for_fixed_windows(tmp_path):
     make_inputs(tmp_path, 500)
     windows = rows_of(tmp_path).window(mr.Tumbling("1s"))
     assert windows.group_by("user").late().collect(mr.Inline()) == windows.late().collect(mr.Inline()) != []
@@ -95,7 +95,7 @@ def both(folder):
     ("kill", "workers"),
     thinned([("WriteJournal", "behind", 2), ("Publish", "behind", 1), ("Compact", "behind", 1)], [1, 2]),
 )
-def test_late_rows_come_once_whatever_dies(tmp_path, kill, workers):
+def test_late_rows_are_emitted_once_whichever_process_dies(tmp_path, kill, workers):
     make_inputs(tmp_path, 2000)
     assert ended(start(tmp_path, kill, drains=True, ends=both, workers=workers)) == -signal.SIGKILL
     assert ended(start(tmp_path, drains=True, ends=both, workers=3 - workers)) == 0
@@ -108,7 +108,7 @@ def test_late_rows_come_once_whatever_dies(tmp_path, kill, workers):
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch")
 
 
-def test_single_rows_of_a_stream(tmp_path):
+def test_filtered_rows_of_a_stream_match_a_batch_job(tmp_path):
     make_inputs(tmp_path, 500)
     first = mr.read_csv(tmp_path / "in0.csv", types={"ts": int, "user": str}, follow=True)
     some = first.where(mr.col("user") == "3").select("ts", twice=mr.col("ts") * 2)

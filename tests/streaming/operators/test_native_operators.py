@@ -30,7 +30,7 @@ def program(windows, aggregates, grace, early="0s"):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("windows", "aggregates", "grace"), thinned(WINDOWS, AGGREGATES, ["0s", "9ms"]))
-def test_both_give_the_same_rows_at_each_moment(tmp_path, windows, grace, aggregates):
+def test_native_and_python_operators_give_the_same_rows_at_each_step(tmp_path, windows, grace, aggregates):
     sink = program(windows, aggregates, grace).write_jsonl(tmp_path / "out", run=False)
     for seed in range(SEEDS):
         draw = random.Random(seed)
@@ -42,7 +42,7 @@ def test_both_give_the_same_rows_at_each_moment(tmp_path, windows, grace, aggreg
         assert native.late == python.late, seed
 
 
-def test_a_session_names_those_that_it_replaces_in_their_order(tmp_path):
+def test_a_session_lists_the_sessions_it_replaces_in_order(tmp_path):
     sink = program("sessions", "lists", "1s").write_jsonl(tmp_path / "out", run=False)
     for played in both_played(sink, tmp_path):
         for first, time in enumerate((10, 20, 34)):
@@ -54,7 +54,7 @@ def test_a_session_names_those_that_it_replaces_in_their_order(tmp_path):
 
 
 @pytest.mark.parametrize("windows", WINDOWS)
-def test_what_does_not_fit_is_on_disk_and_leaves_no_files(tmp_path, monkeypatch, windows):
+def test_state_beyond_the_memory_is_spilled_and_leaves_no_files(tmp_path, monkeypatch, windows):
     in_memory = RunsWithin.__init__
     kept = KeptGroups.__init__
     monkeypatch.setattr(RunsWithin, "__init__", lambda runs, _, path: in_memory(runs, 0, path))
@@ -82,7 +82,7 @@ def table_of(closings):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", WINDOWS)
-def test_early_rows_are_replaced_by_those_that_come_without_them(tmp_path, windows):
+def test_early_rows_are_replaced_by_the_rows_of_a_run_without_early_output(tmp_path, windows):
     sinks = [program(windows, "lists", "9ms", early).write_jsonl(tmp_path / "out", run=False) for early in ("1s", "0s")]
     for seed in range(SEEDS):
         draw = random.Random(seed)
@@ -102,7 +102,7 @@ def test_windows_that_have_given_early_rows_are_still_due(tmp_path):
         assert played.due == TIME_MAX
 
 
-def test_what_has_closed_stays_closed_after_a_restart(tmp_path):
+def test_closed_windows_stay_closed_after_a_restart(tmp_path):
     played = Played(program("tumbling", "lists", "1s", "1s").write_jsonl(tmp_path / "out", run=False), tmp_path / "a")
     watermark = played.take([(time, "a", 1) for time in range(30)], 0, 0)
     assert [row["pane"] for row in played.close(watermark, early=True)] == ["on_time", "on_time", "early"]

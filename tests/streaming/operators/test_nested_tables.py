@@ -109,5 +109,5 @@ def test_a_table_of_the_program_fits_the_default_memory():
     ("program", "table_form"),
     [(program, form) for program in PROGRAMS for form in TABLE_FORMS.get(program, ["jsonl", "parquet"])],
 )
-def test_each_step_and_format(program, table_form, form):
+def test_nested_tables_work_with_each_step_and_format(program, table_form, form):
     check(program, table_form, form, workers=2 if program == "two joins" else 1)

@@ -110,7 +110,7 @@ def folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("kind", ["sink", "window", "changes"])
-def test_a_stream_goes_on_with_more_workers(kind):
+def test_a_stream_resumes_with_more_workers(kind):
     check("flat_map", kind, (1, 3))
 
 
@@ -182,7 +182,7 @@ def test_a_function_that_cannot_be_pickled_stays_in_its_process(capsys):
         pytest.param("delete", "workers cannot import", marks=SLOW),
     ],
 )
-def test_workers_run_a_module_only_if_they_import_the_same(change, said, capsys, monkeypatch, tmp_path):
+def test_workers_run_a_module_only_if_they_import_the_same_code(change, said, capsys, monkeypatch, tmp_path):
     Path("stream_rates.py").write_text("RATE = 2\ndef convert(row):\n    return {'n': row['n'] * RATE}\n")
     monkeypatch.syspath_prepend(tmp_path)
     module = importlib.import_module("stream_rates")

@@ -201,7 +201,7 @@ def test_nested_values_pass_through_rows_state_and_results(tmp_path):
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("written", ["csv", "parquet"])
 @pytest.mark.parametrize("read", ["csv", "parquet"])
-def test_csv_and_parquet_as_input_and_output(tmp_path, read, written):
+def test_process_reads_and_writes_csv_and_parquet(tmp_path, read, written):
     pytest.importorskip("pyarrow")
     sources = random_sources(4)
     (tmp_path / "in").mkdir()

@@ -118,7 +118,7 @@ def test_the_last_groups_are_those_of_a_batch_job(tmp_path, name):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", WINDOWS)
-def test_functions_stand_before_windows(tmp_path, name):
+def test_functions_may_precede_windows(tmp_path, name):
     def counts(**how):
         rows = program(WINDOWS[name], tmp_path, **how).with_time("ts", unit="s", disorder=None)
         return rows.window(mr.Tumbling("10s")).group_by("user").agg(n=mr.count(), s=mr.sum("v"))
@@ -159,7 +159,7 @@ def visits_in_files(folder, **how):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
-def test_functions_behind_windows_of_a_stream_that_dies(tmp_path, workers):
+def test_functions_after_windows_give_correct_rows_after_a_crash(tmp_path, workers):
     make_inputs(tmp_path, 2000)
 
     def ends(folder):
@@ -195,7 +195,7 @@ def last_in_files(folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("action", "where"), [("WriteJournal", "behind"), ("Publish", "before"), ("Seal", "behind")])
-def test_pairs_of_a_stream_that_dies_at_an_action(tmp_path, action, where):
+def test_pairs_are_correct_after_a_crash_at_any_action(tmp_path, action, where):
     observer = Observer(tmp_path / "out")
     observer.start()
     make_inputs(tmp_path, 1500)
@@ -271,7 +271,7 @@ def test_a_view_answers_for_pairs_of_any_type(tmp_path):
     ],
     ids=["count", "distinct", "groups", "top"],
 )
-def test_what_has_no_end_is_refused_with_a_remedy_that_works(tmp_path, make, remedy):
+def test_steps_that_need_bounded_input_are_refused_with_a_working_remedy(tmp_path, make, remedy):
     dataset = program(make, tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match=r"never has a final result.*upto\(stream\.cut\(\)\)") as refusal:
         dataset.write_jsonl(tmp_path / "out", state=tmp_path / "state")

@@ -49,7 +49,7 @@ KINDS = {
 @pytest.mark.slow
 @pytest.mark.parametrize("place", ["nowhere", "before", "behind"])
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_follows_gets_each_event_once(tmp_path, monkeypatch, kind, place):
+def test_later_steps_get_each_event_once(tmp_path, monkeypatch, kind, place):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     make_files(tmp_path)
 
@@ -87,7 +87,7 @@ def total(folder):
 
 
 @pytest.mark.parametrize("action", [None, "Publish", "Seal"])
-def test_each_event_counts_once_whoever_dies(tmp_path, monkeypatch, action):
+def test_each_event_counts_once_whichever_process_dies(tmp_path, monkeypatch, action):
     """The windows are longer than the horizon, so what comes again much later would count twice."""
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 1024)
     expected = make_files(tmp_path)
@@ -113,7 +113,7 @@ def test_each_event_counts_once_whoever_dies(tmp_path, monkeypatch, action):
     assert result.counters["rows_repeated"] > 100 < result.counters["rows_late"]
 
 
-def test_a_stream_whose_ids_need_more_memory_goes_on_with_it(tmp_path, monkeypatch):
+def test_a_stream_whose_ids_exceed_the_memory_resumes_with_more(tmp_path, monkeypatch):
     monkeypatch.setattr("mrcore.streaming.operators.graph.IDS_SHARE", 1024)
     (tmp_path / "in.csv").write_text("id,ts\n" + "".join([f"{number},{number}\n" for number in range(5000)]))
 
@@ -145,7 +145,7 @@ def test_late_rows_beside_the_counts_come_once_too(tmp_path, monkeypatch):
         assert lines_of(tmp_path / "out" / kind) == lines_of(tmp_path / "batch" / kind) != []
 
 
-def test_a_sender_that_was_cut_off_sends_everything_again(tmp_path, monkeypatch):
+def test_events_resent_by_a_disconnected_sender_count_once(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)  # because the path of a socket must be short
     rows = mr.listen("unix:s", spool="spool", schema=SCHEMA)
     stream = mr.submit([counts(rows).agg(n=mr.count()).write_jsonl("out", run=False)], state="state")
@@ -156,7 +156,7 @@ def test_a_sender_that_was_cut_off_sends_everything_again(tmp_path, monkeypatch)
     assert lines_of(tmp_path / "out", head=0)[0].endswith('"n":500}')
 
 
-def test_the_horizon_ends_when_time_has_gone_on_for_so_long():
+def test_ids_expire_when_time_passes_the_horizon():
     driver = StreamDriver(counts(stream_source(columns=SCHEMA)).agg(n=mr.count()))
     for at, found in [(0, 1), (0, 1), (599, 2), (599, 1), (1202, 3), (601, 2), (700, 2), (1199, 1), (599, 4), (601, 5)]:
         driver.push({"id": found, "ts": at})  # the watermark is 596, and then 1199 seconds
@@ -175,7 +175,7 @@ def test_the_horizon_ends_when_time_has_gone_on_for_so_long():
         (lambda rows: rows.with_time("ts", unit="s").distinct("no", within="1h"), "no column 'no'"),
     ],
 )
-def test_what_cannot_be_is_said_at_once(tmp_path, wrong, said):
+def test_invalid_deduplication_is_refused_at_once(tmp_path, wrong, said):
     (tmp_path / "a.csv").write_text("id,ts\n1,1\n")
     with pytest.raises(mr.UsageError, match=said):
         wrong(mr.read_csv(tmp_path / "a.csv", follow=True))

@@ -104,7 +104,7 @@ def test_rows_too_late_for_sessions_are_those_of_a_batch_job(tmp_path):
     assert expected
 
 
-def test_sessions_and_waiting_rows_of_an_earlier_snapshot_go_on(tmp_path):
+def test_sessions_and_waiting_rows_resume_from_an_earlier_snapshot(tmp_path):
     old = LateForSessions(6000, 2000)
     played = Small(late_of(rows()), tmp_path / "state")
     old._sessions.take(b"@a", 20_000, 0)

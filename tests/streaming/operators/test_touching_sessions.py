@@ -95,7 +95,7 @@ def test_the_sessions_of_a_key_do_not_depend_on_other_keys_if_no_row_is_late(see
 
 
 @pytest.mark.parametrize(("in_python", "disorder_s"), [(False, 0), (False, 10), (True, 0)])
-def test_nor_do_they_in_a_stream_that_restarts_or_up_to_its_cut(in_python, disorder_s):
+def test_sessions_do_not_depend_on_other_keys_across_restarts_or_up_to_a_cut(in_python, disorder_s):
     events = events_within(disorder_s, seed=6)
     for count in range(50, 151, 50):
         append(events[count - 50 : count])

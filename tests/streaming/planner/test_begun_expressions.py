@@ -50,7 +50,7 @@ def folder(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_the_steps_and_their_results_stay(name):
+def test_a_resumed_stream_keeps_its_original_expressions_and_results(name):
     make, steps, value = PROGRAMS[name]
     Path("a.csv").write_text("a,b,s,t,n\n2026-01-01,2026-01-03,2026-01-03 08:00:00,2026-01-03 11:00:00,300\n")
     rows = make(mr.read_csv("a.csv", types={"a": "date", "b": "date", "s": "timestamp", "t": "timestamp"}))

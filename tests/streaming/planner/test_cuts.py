@@ -19,7 +19,7 @@ def program(folder, **how):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("workers", [1, 2])
-def test_rows_before_a_cut_and_behind_it(tmp_path, workers):
+def test_a_cut_separates_earlier_rows_from_later_ones(tmp_path, workers):
     files = tmp_path / "in"
     seen = {}
     files.mkdir()
@@ -49,7 +49,7 @@ def test_rows_before_a_cut_and_behind_it(tmp_path, workers):
     assert len(before) >= 600 and len(behind) >= 80
 
 
-def test_a_log_that_was_rotated(tmp_path):
+def test_a_job_up_to_a_cut_reads_a_rotated_log(tmp_path):
     log = tmp_path / "app.log"
     log.write_text("the cat\n" * 100)
     words = mr.read_text(log, follow=True).words().count().changes(every="1h")
@@ -89,7 +89,7 @@ def test_a_rotated_log_that_was_deleted_before_the_cut_is_not_in_it(tmp_path):
 
 
 @pytest.mark.parametrize("rows_now", [1, 50])
-def test_a_log_that_is_rotated_before_the_job_runs(tmp_path, rows_now):
+def test_a_job_up_to_a_cut_reads_a_log_rotated_after_planning(tmp_path, rows_now):
     log = tmp_path / "app.log"
     log.write_text("user\n" + "old\n" * 5)
     rows = mr.read_csv(log, follow=True)

@@ -27,7 +27,7 @@ def users(dataset):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("step", "name"), [("native", "app.log"), ("python", "app.log"), ("native", "")])
-def test_a_row_is_late_behind_those_of_the_rotated_file(tmp_path, step, name):
+def test_rows_of_the_rotated_file_can_make_a_later_row_late(tmp_path, step, name):
     (tmp_path / "in").mkdir()
     append(log := tmp_path / "in/app.log", (1, "a"), (25, "b"))
     stream = start(dataset := counted(tmp_path / "in" / name, STEPS[step]), tmp_path)

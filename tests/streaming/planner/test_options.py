@@ -21,7 +21,7 @@ def test_python_the_command_and_the_service_have_the_same_options():
     assert "on-gap" not in found.verbs["wordcount"]
 
 
-def test_options_of_ends_hold_for_the_stream(tmp_path):
+def test_options_of_sinks_apply_to_the_stream(tmp_path):
     ends = [
         rows(tmp_path).write_csv(tmp_path / "a", run=False, on_gap="skip", compact="2MiB", snapshot="1s"),
         rows(tmp_path).write_jsonl(tmp_path / "b", run=False, compression="gzip", state=tmp_path / "state"),

@@ -121,7 +121,7 @@ def run(sink, state, **how):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize(("name", "read"), thinned(PROGRAMS, [csv, jsonl]))
-def test_a_stream_that_is_drained_has_the_rows_of_files(tmp_path, monkeypatch, name, read):
+def test_a_drained_stream_has_the_rows_of_a_batch_job(tmp_path, monkeypatch, name, read):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     make_files(tmp_path)
     write = "write_csv" if read is csv and "functions" not in name else "write_jsonl"  # which needs no columns
@@ -162,7 +162,7 @@ def last_values(folder, keys):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("windows", [T, mr.Sliding("4s", every="1s"), mr.Sessions("60ms")], ids=repr)
-def test_rows_that_change_end_as_those_of_files(tmp_path, monkeypatch, windows):
+def test_updated_rows_end_equal_to_those_of_a_batch_job(tmp_path, monkeypatch, windows):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     make_files(tmp_path)
 
@@ -180,7 +180,7 @@ def test_rows_that_change_end_as_those_of_files(tmp_path, monkeypatch, windows):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("grace", ["0s", "1s"])
 @pytest.mark.parametrize("form", ["parquet", "ipc"])
-def test_files_of_columns(tmp_path, form, grace):
+def test_a_stream_writes_columnar_files_with_the_rows_of_a_batch_job(tmp_path, form, grace):
     pytest.importorskip("pyarrow")
     make_files(tmp_path)
     rows = [

@@ -81,7 +81,7 @@ PURE = [
 
 
 @pytest.mark.parametrize("body", CHANGING + PURE)
-def test_changes_are_found(body):
+def test_side_effects_of_a_function_are_detected(body):
     script = {"__name__": "script"}
     exec(SCRIPT + body, script)
     assert bool(SideEffects(script["function"]).changed) == (body in CHANGING)

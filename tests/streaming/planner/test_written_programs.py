@@ -62,7 +62,7 @@ def test_a_program_gives_the_same_for_files_and_streams(tmp_path, monkeypatch, f
     assert streamed == rows_of(form) != []
 
 
-def test_words_that_change(tmp_path, monkeypatch):
+def test_a_streaming_word_count_matches_a_batch_word_count(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     Path("logs").mkdir()
     Path("logs/a.log").write_text("The cat and the dog\n")

@@ -61,7 +61,7 @@ def check(folder, observer, least=6):
     ],
     ids=str,
 )
-def test_a_stream_that_dies_at_an_action(tmp_path, observer, point, count):
+def test_a_stream_recovers_from_a_crash_at_any_action(tmp_path, observer, point, count):
     make_inputs(tmp_path, 2000)
     status = ended(start(tmp_path, kill=(*point, count), drains=True, snapshot="1ms"))
     assert status == -signal.SIGKILL or (count > 1 and status == 0)  # some actions may come once
@@ -85,13 +85,13 @@ def die_twice(folder, first, second, snapshot):
     return kills
 
 
-def test_a_stream_that_dies_at_an_action_and_again_while_it_recovers(tmp_path):
+def test_a_stream_recovers_from_a_second_crash_during_recovery(tmp_path):
     assert die_twice(tmp_path / "a", ("Publish", "before"), ("Publish", "behind"), "1h") == 2
     assert die_twice(tmp_path / "b", ("Compact", "behind"), ("Assign", "before"), "1ms") == 2
 
 
 @pytest.mark.slow
-def test_a_stream_that_dies_between_the_end_of_its_journal_and_its_last_rows(tmp_path, observer):
+def test_a_stream_recovers_from_a_crash_between_its_journal_end_and_its_last_rows(tmp_path, observer):
     make_inputs(tmp_path, 2000)
     assert ended(start(tmp_path, kill=lambda: die_at_the_end("behind"), drains=True)) == -signal.SIGKILL
     assert not (tmp_path / "out" / "_SUCCESS").exists()
@@ -101,7 +101,7 @@ def test_a_stream_that_dies_between_the_end_of_its_journal_and_its_last_rows(tmp
 @pytest.mark.slow
 @pytest.mark.parametrize("where", ["before", "behind"])
 @pytest.mark.parametrize("method", ["_compact", "_sweep"])
-def test_a_stream_that_dies_while_it_removes_old_state(tmp_path, observer, method, where):
+def test_a_stream_recovers_from_a_crash_while_it_removes_old_state(tmp_path, observer, method, where):
     make_inputs(tmp_path, 6000)
     kill = functools.partial(die_in, StateFolder, method, where, 2)
     assert ended(start(tmp_path, kill=kill, drains=True, snapshot="1ms")) == -signal.SIGKILL
@@ -145,7 +145,7 @@ def test_an_observer_notes_an_epoch_that_vanishes_while_it_looks(tmp_path):
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
-def test_each_pair_of_actions_at_which_a_stream_dies(tmp_path, record_property):
+def test_a_stream_recovers_from_crashes_at_each_pair_of_actions(tmp_path, record_property):
     """``MRCORE_SOAK_S`` ends it earlier."""
     draw = random.Random(1)
     end = time.monotonic() + float(os.environ.get("MRCORE_SOAK_S", "inf"))
@@ -161,7 +161,7 @@ def test_each_pair_of_actions_at_which_a_stream_dies(tmp_path, record_property):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("action", ["Close", "Publish", "Compact"])
-def test_sessions_of_a_stream_that_dies(tmp_path, observer, monkeypatch, action):
+def test_sessions_are_correct_after_a_crash(tmp_path, observer, monkeypatch, action):
     def visits(folder, **how):
         rows = mr.read_csv(sorted(folder.glob("in*.csv")), types={"ts": int, "user": str}, **how)
         windows = rows.with_time("ts", unit="ms", disorder="500ms").window(mr.Sessions("80ms"))
@@ -177,7 +177,7 @@ def test_sessions_of_a_stream_that_dies(tmp_path, observer, monkeypatch, action)
 @pytest.mark.slow
 @pytest.mark.parametrize("snapshot", ["1s", "1h"])  # whether its state or its journal says that all was read
 @pytest.mark.parametrize("source", ["files", "listen"])
-def test_a_stream_that_is_killed_before_its_last_epoch_goes_on(tmp_path, monkeypatch, source, snapshot):
+def test_a_stream_killed_before_its_last_epoch_resumes(tmp_path, monkeypatch, source, snapshot):
     monkeypatch.chdir(tmp_path)  # because the path of a socket must be short
     (tmp_path / "in.jsonl").touch()
 
@@ -214,7 +214,7 @@ def test_a_stream_that_is_killed_before_its_last_epoch_goes_on(tmp_path, monkeyp
 
 
 @pytest.mark.soak
-def test_a_stream_that_is_killed_at_random_while_its_input_grows(tmp_path, observer):
+def test_a_stream_survives_random_kills_while_its_input_grows(tmp_path, observer):
     make_inputs(tmp_path)
     draw = random.Random(15)
     kills = 0

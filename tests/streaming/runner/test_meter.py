@@ -25,7 +25,7 @@ def test_a_stage_that_has_not_ended_counts_too(monkeypatch):
     assert watch.read().ns == spent(source=5, idle=5).ns
 
 
-def test_backpressure_is_the_time_behind_an_operator_in_the_worker_that_has_most():
+def test_backpressure_is_the_longest_downstream_time_of_an_operator_in_any_worker():
     old = Totals(0.0, (Spent(),) * 3, 0)
     now = Totals(2.0, (spent(sink=9, idle=1), spent(source=1, operator=3, blocked=6), spent(source=2, idle=8)), 4)
     loads = {one.name: (one.busy, one.backpressure) for one in operators_of(now.processes_since(old))}
@@ -50,7 +50,7 @@ def test_the_rates_of_operators_are_steady_however_long_epochs_are_and_fall_to_z
     assert rates[-1] == (0, 0)
 
 
-def test_the_time_of_a_function_of_the_rows_is_the_operators(tmp_path):
+def test_time_in_a_row_function_is_attributed_to_its_operator(tmp_path):
     def slow(row):
         time.sleep(0.1)
         return True
@@ -65,7 +65,7 @@ def test_the_time_of_a_function_of_the_rows_is_the_operators(tmp_path):
     assert totals.spent[0].ns[STAGES.index("operator")] >= 2e8  # a sleep is never shorter
 
 
-def test_what_was_read_is_no_lag_although_its_epoch_has_not_ended(tmp_path):
+def test_input_read_in_an_unfinished_epoch_does_not_count_as_lag(tmp_path):
     (tmp_path / "in.csv").write_text("s,user\n1,ann\n2,b")
     rows = mr.read_csv(tmp_path / "in.csv", types={"s": int, "user": str}, follow=True).with_time("s", unit="s")
     counts = rows.window(mr.Tumbling("1d")).group_by("user").agg(n=mr.count())

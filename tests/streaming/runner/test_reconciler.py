@@ -133,7 +133,7 @@ def test_a_partly_committed_epoch_is_completed_from_its_files(tmp_path):
     ("choice", "ids", "rest"),
     [("resend", range(5), "0c 1c 2c 3c 4c "), ("resume", range(5), "2c 3c 4c "), ("resume", [0], ""), ("fail", [], "")],
 )
-def test_without_these_files_the_error_names_an_option(tmp_path, choice, ids, rest):
+def test_missing_files_of_a_partly_committed_epoch_give_an_error_that_names_an_option(tmp_path, choice, ids, rest):
     commit_a_part(tmp_path)
     next(tmp_path.glob("state/unfinished-0/part-*")).write_text("damaged")
     with pytest.raises(mr.UsageError, match=r"first 2 rows .* on_partial='resend' .* on_partial='resume'"):

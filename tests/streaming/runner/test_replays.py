@@ -18,7 +18,7 @@ def end(pid):
 
 
 @pytest.mark.slow
-def test_a_file_that_was_complete_before_a_crash_and_grew_again(tmp_path, monkeypatch):
+def test_a_replay_handles_a_file_that_was_complete_before_a_crash_and_grew_again(tmp_path, monkeypatch):
     monkeypatch.setattr(Followed.__init__, "__defaults__", (0.05, 0.05))  # so long nobody writes to a complete file
     (tmp_path / "in").mkdir()
     write(tmp_path, 0)
@@ -54,7 +54,7 @@ def wait_for(folder, rows):
 
 
 @pytest.mark.slow
-def test_a_power_failure_takes_the_end_of_the_journal_and_damages_files(tmp_path):
+def test_a_stream_recovers_from_a_power_failure_that_damages_its_journal_and_files(tmp_path):
     make_inputs(tmp_path, 2000)
     assert end(start(tmp_path, kill=("Publish", "behind", 2))) == -signal.SIGKILL
     durable = tmp_path / "durable"
@@ -93,7 +93,7 @@ def test_a_file_that_is_gone_after_a_crash_is_named(tmp_path):
 
 @pytest.mark.parametrize("snapshot", ["1ms", "1h"])
 @pytest.mark.parametrize("is_packed", [False, True])
-def test_a_log_that_was_rotated_after_a_crash(tmp_path, monkeypatch, snapshot, is_packed):
+def test_a_replay_reads_a_log_that_was_rotated_after_a_crash(tmp_path, monkeypatch, snapshot, is_packed):
     """The epochs of the journal are read again in the old file, or in a compressed copy of it."""
     monkeypatch.setattr("mrcore.streaming.worker.followed_text.WINDOW", 500)
     log = tmp_path / "app.log"

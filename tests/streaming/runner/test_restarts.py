@@ -187,7 +187,7 @@ def test_a_narrower_input_would_read_files_again_and_is_refused(folder):
         start("logs/a.log", upgrade=True).wait()
 
 
-def test_a_state_of_version_3_goes_on_as_version_8(folder):
+def test_a_version_3_state_resumes_as_version_8(folder):
     run(folder, "logs/a.log", 2, crash)
     program = folder / "state" / "program.json"
     found = json.loads(program.read_text())

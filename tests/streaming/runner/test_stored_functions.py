@@ -106,12 +106,12 @@ def processed(rows, module):
 
 
 @pytest.mark.parametrize("upgrade", [False, pytest.param(True, marks=pytest.mark.slow)])
-def test_classes_and_helpers_of_a_keyed_process(tmp_path, monkeypatch, upgrade):
+def test_a_replay_uses_the_stored_classes_and_helpers_of_a_keyed_process(tmp_path, monkeypatch, upgrade):
     # The fourth row waits for the watermark, so it meets the new code.
     assert run_with_an_edit(tmp_path, monkeypatch, processed, upgrade=upgrade) == ["303"] * 8
 
 
-def test_a_callable_object_whose_values_are_in_an_open_window(tmp_path, monkeypatch):
+def test_values_of_a_callable_object_in_an_open_window_survive_an_edit(tmp_path, monkeypatch):
     def program(rows, module):
         windows = rows.map(module.Scorer()).with_time("ts", unit="s").window(mr.Tumbling("1h"))
         totals = windows.agg(total=mr.sum("points"), levels=mr.Collect("level"))

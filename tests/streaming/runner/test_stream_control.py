@@ -39,7 +39,7 @@ def asked(state, line):
             return b""
 
 
-def test_it_answers_lines_of_json_and_says_what_is_no_request(stream, tmp_path):
+def test_the_control_socket_answers_json_lines_and_reports_invalid_requests(stream, tmp_path):
     assert msgspec.json.decode(asked(tmp_path / STATE, b'{"ask": "status"}\n'))["state"] == "running"
     for line in (b"\xff\n", b'{"ask": "dance"}\n', b'{"ask": "sta', b"[" * 4000):
         assert msgspec.json.decode(asked(tmp_path / STATE, line))["error"].startswith("invalid request: ")
@@ -52,7 +52,7 @@ def test_only_the_same_user_gets_an_answer(stream, tmp_path, monkeypatch):
     assert stream.status == "running"
 
 
-def test_a_client_that_says_nothing_holds_up_nobody_for_long(stream, tmp_path, monkeypatch):
+def test_a_silent_client_does_not_block_others_for_long(stream, tmp_path, monkeypatch):
     monkeypatch.setattr(control, "PATIENCE_S", 0.05)
     with connect(os.fsencode(tmp_path / STATE)):
         assert control.ask_status(os.fsencode(tmp_path / STATE)) is not None
@@ -64,7 +64,7 @@ def test_a_client_that_was_too_slow_asks_again(stream, tmp_path, monkeypatch):
     assert control.ask_status(os.fsencode(tmp_path / STATE)).state == "running"
 
 
-def test_of_many_who_wait_for_the_end_the_first_is_let_go(stream, tmp_path, monkeypatch):
+def test_the_oldest_waiting_client_is_released_when_too_many_wait(stream, tmp_path, monkeypatch):
     monkeypatch.setattr(control, "WAITING_MAX", 1)
     state = os.fsencode(tmp_path / STATE)
     began = threading.Event()
@@ -79,7 +79,7 @@ def test_of_many_who_wait_for_the_end_the_first_is_let_go(stream, tmp_path, monk
         assert msgspec.json.decode(second.recv(100)) == {"outcome": "stopped", "error": ""}
 
 
-def test_a_stream_that_cannot_listen_runs_all_the_same(tmp_path, monkeypatch):
+def test_a_stream_runs_even_if_it_cannot_listen(tmp_path, monkeypatch):
     def refuse(folder):
         raise OSError(errno.EPERM, "no sockets here")
 

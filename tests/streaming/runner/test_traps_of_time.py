@@ -109,7 +109,7 @@ def test_a_window_that_would_have_closed_while_the_stream_was_down_closes_once(t
     assert rows_of(tmp_path) == [("00:00:00", "ann", "1")]
 
 
-def test_a_session_that_two_have_become_comes_out_while_the_stream_runs(tmp_path):
+def test_a_merged_session_is_emitted_while_the_stream_runs(tmp_path):
     def sessions(**how):
         timed = mr.read_csv(tmp_path / "in", schema=SCHEMA, **how).with_time("ts", unit="s", disorder="10s")
         return timed.window(mr.Sessions("5s")).group_by("user").agg(n=mr.count())

@@ -70,7 +70,7 @@ def test_a_function_that_hides_the_columns_can_be_added_and_removed(tmp_path, is
     assert [json.loads(line)["total"] for line in lines_of(tmp_path / "out", 0)] == [bob]
 
 
-def test_a_changed_function_goes_on_without_the_option_and_is_noted(tmp_path, capsys):
+def test_a_changed_function_resumes_without_the_option_and_gets_a_note(tmp_path, capsys):
     first_run(counts(timed(rows(tmp_path).filter(without("bob")))), tmp_path, crash)
     start(counts(timed(rows(tmp_path).filter(without("eve")))), tmp_path).drain()
     assert totals(tmp_path) == {"ann": 3, "bob": 1}
@@ -125,7 +125,7 @@ def test_a_crash_during_the_upgrade_does_no_harm(tmp_path, monkeypatch, writes):
     ],
     ids=["window", "aggregate", "type"],
 )
-def test_what_the_state_cannot_survive_is_refused_and_changes_nothing(tmp_path, change, difference):
+def test_an_incompatible_upgrade_is_refused_and_changes_nothing(tmp_path, change, difference):
     first_run(counts(timed(rows(tmp_path))), tmp_path, crash)
     with pytest.raises(mr.UsageError, match=f"{difference}.*incompatible with this: use a new state"):
         start(change(rows(tmp_path)), tmp_path, upgrade=True).wait()
@@ -168,7 +168,7 @@ def test_epochs_with_other_columns_are_not_merged(tmp_path, monkeypatch):
     assert min((tmp_path / "out").glob("epoch-*/part-*")).read_text() == "user\nann\nbob\nann\nbob\n"
 
 
-def test_a_view_goes_on_and_a_batch_job_gives_its_past_the_new_program(tmp_path):
+def test_a_view_survives_an_upgrade_and_a_batch_job_recomputes_its_history(tmp_path):
     def view(dataset, **how):
         end = mr.View("users", at=tmp_path / "view")
         return dataset.changes().submit(end, state=tmp_path / "state", sync="none", **how)

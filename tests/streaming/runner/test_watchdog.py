@@ -38,7 +38,7 @@ def wait_for_report(stream, notes, text):
         (StateFolder, "append", "the journal"),
     ],
 )
-def test_a_call_that_does_not_return(tmp_path, monkeypatch, notes, owner, method, text):
+def test_a_blocked_call_is_reported(tmp_path, monkeypatch, notes, owner, method, text):
     gate = threading.Event()
     original = getattr(owner, method)
     monkeypatch.setattr(owner, method, lambda *arguments: gate.wait() and original(*arguments))
@@ -59,7 +59,7 @@ def test_a_call_that_does_not_return(tmp_path, monkeypatch, notes, owner, method
         (Log, "held_back", "an open transaction", "the input: an open transaction"),
     ],
 )
-def test_a_source_that_delivers_nothing(tmp_path, monkeypatch, notes, owner, name, value, text):
+def test_a_source_that_delivers_nothing_is_reported(tmp_path, monkeypatch, notes, owner, name, value, text):
     monkeypatch.setattr(owner, name, value, raising=False)
     stream = clicks(tmp_path).submit(Chain(tmp_path), state=tmp_path / "state")
     try:
@@ -69,7 +69,7 @@ def test_a_source_that_delivers_nothing(tmp_path, monkeypatch, notes, owner, nam
 
 
 @pytest.mark.slow
-def test_a_suspended_worker(tmp_path, notes):
+def test_a_suspended_worker_is_reported(tmp_path, notes):
     stream = clicks(tmp_path).submit(Chain(tmp_path), state=tmp_path / "state", executor=mr.Local(2))
     until(Chain(tmp_path).rows)
     pid = stream._loop._workers._workers[1].process.pid

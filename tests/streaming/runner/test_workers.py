@@ -56,7 +56,7 @@ def check(folder, observer, ends=files_of):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", some(["counts", "all rows", "lists", "sessions", "sessions of all rows"], 0, 2, 3))
-def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name):
+def test_a_stream_resumes_with_any_other_number_of_workers(tmp_path, name):
     make_files(tmp_path)
     sink = PROGRAMS[name](csv(tmp_path, follow=True)).write_csv(tmp_path / "out", run=False)
     for workers in (2, 1, 7):  # which is more than there are partitions
@@ -70,7 +70,7 @@ def test_each_number_of_workers_goes_on_with_the_state_of_another(tmp_path, name
 @pytest.mark.parametrize(
     ("message", "where"), thinned(["Given", "Cut", "Close", "Merge", "Seal"], ["before", "behind"])
 )
-def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
+def test_a_stream_survives_the_death_of_a_worker(tmp_path, monkeypatch, observer, message, where):
     make_inputs(tmp_path, 2000)
     count = 2 if where == "behind" and message != "Given" else 1
     monkeypatch.setenv(DEATH, f"1 {message} {where} {count} {tmp_path / 'died'}")
@@ -87,7 +87,7 @@ def test_a_worker_that_dies(tmp_path, monkeypatch, observer, message, where):
 
 
 @pytest.mark.slow
-def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
+def test_workers_that_keep_dying_in_one_epoch_fail_the_stream(tmp_path, monkeypatch):
     make_inputs(tmp_path, 100)
     monkeypatch.setenv(DEATH, "0 Cut before 1")
     stream = mr.submit(
@@ -102,7 +102,7 @@ def test_workers_that_die_of_the_same_row(tmp_path, monkeypatch):
 
 @pytest.mark.sampled(2)
 @pytest.mark.parametrize("ends", [files_of, sessions_in_files])
-def test_an_epoch_of_several_workers_is_made_again_by_one(tmp_path, ends):
+def test_one_worker_can_replay_an_epoch_of_several_workers(tmp_path, ends):
     make_inputs(tmp_path, 500)
     pid = start(tmp_path, workers=2, snapshot="1h", ends=ends)
     writer = GrowingInputs(tmp_path)
@@ -156,14 +156,14 @@ def play(folder, observer, draw, rounds, ends):
 @pytest.mark.parametrize(
     ("turns", "ends"), some(itertools.product([1, 4], [files_of, sessions_in_files, changes_in_files]), 0, 2)
 )
-def test_workers_and_coordinators_that_are_killed_at_random(tmp_path, observer, ends, turns):
+def test_a_stream_survives_random_kills_of_workers_and_coordinators(tmp_path, observer, ends, turns):
     assert play(tmp_path, observer, random.Random(15), turns * (2, 4, 1), ends) == 7 * turns
 
 
 @pytest.mark.soak
 @pytest.mark.timeout(7200)
 @pytest.mark.parametrize("ends", [files_of, sessions_in_files, changes_in_files])
-def test_many_that_are_killed_at_random(tmp_path, observer, record_property, ends):
+def test_a_stream_survives_a_long_run_of_random_kills(tmp_path, observer, record_property, ends):
     seconds = float(os.environ.get("MRCORE_SOAK_S", "600"))
     end = time.monotonic() + seconds
     rounds = itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle((2, 4, 1, 3)))
@@ -287,7 +287,7 @@ def test_logs_that_are_rotated_are_read_by_the_worker_that_had_them(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_log_is_copied_and_emptied_while_its_reader_has_much_of_another_one(tmp_path):
+def test_copytruncate_is_handled_while_the_reader_is_busy_with_another_log(tmp_path):
     """The coordinator finds the copy, and must know how far the log was read."""
     sizes = {"a.log": 3000, "b.log": 1, "c.log": 60_000}
     for name, rows in sizes.items():  # c.log has the same reader as a.log, and comes behind it
@@ -308,7 +308,7 @@ def test_a_log_is_copied_and_emptied_while_its_reader_has_much_of_another_one(tm
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workers", [1, 2])
-def test_more_files_than_may_be_open(tmp_path, workers):
+def test_a_stream_reads_more_files_than_may_be_open_at_once(tmp_path, workers):
     """No window closes before the rows of files that wait."""
     folder = tmp_path / "logs"
     folder.mkdir()
@@ -333,7 +333,7 @@ def test_more_files_than_may_be_open(tmp_path, workers):
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch") != []
 
 
-def test_a_worker_that_dies_when_all_is_done(tmp_path, monkeypatch):
+def test_a_worker_death_after_the_last_epoch_is_harmless(tmp_path, monkeypatch):
     hear = WorkerProcesses.hear
     sealed = []
 

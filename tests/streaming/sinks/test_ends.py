@@ -13,7 +13,7 @@ import mrcore as mr
 from mrcore.streaming.view.view import ViewRequest
 
 
-def test_ends_of_other_forms(tmp_path):
+def test_a_stream_writes_to_sinks_of_different_formats(tmp_path):
     make_inputs(tmp_path, 500)
     rows = clicks(tmp_path, follow=True)
     ends = [rows.write_jsonl(tmp_path / "a", run=False), rows.write_csv(tmp_path / "b", run=False)]
@@ -98,7 +98,7 @@ KILLS = [
 @pytest.mark.parametrize(
     "how", some(KILLS, 0, 3, 4, 7, 9, 10, 13), ids=lambda how: "-".join(map(str, how.get("kill", ["function"])))
 )
-def test_each_end_goes_on_after_a_kill(tmp_path, how):
+def test_each_sink_resumes_after_a_kill(tmp_path, how):
     make_inputs(tmp_path, 300)
     asker = ask_on(tmp_path)
     writer = GrowingInputs(tmp_path)

@@ -67,7 +67,7 @@ def test_an_outage_repeats_and_loses_nothing(tmp_path, event, part_rows):
 
 
 @pytest.mark.parametrize("event", ["rows", "committed"])
-def test_a_restart_goes_on_behind_the_cursor(tmp_path, event):
+def test_a_restart_resumes_after_the_cursor(tmp_path, event):
     run(tmp_path, range(5))
     crash(tmp_path, range(5, 15), event, 2, part_rows=4)
     run(tmp_path, range(15, 20))
@@ -116,7 +116,7 @@ def test_a_restored_database_is_refused_and_the_remedy_works(tmp_path):
     assert stored_ids(tmp_path / "db") == [*range(5), 10, 11]
 
 
-def test_a_database_that_loses_epochs_behind_the_checkpoint_gets_them_again(tmp_path):
+def test_a_database_that_loses_epochs_after_the_checkpoint_gets_them_again(tmp_path):
     run(tmp_path, range(5))
     shutil.copy(tmp_path / "db", tmp_path / "backup")
     add_input(tmp_path, range(5, 10))

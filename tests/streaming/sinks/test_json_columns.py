@@ -23,7 +23,7 @@ def windows(rows):
 
 
 @pytest.mark.parametrize("step", [lambda rows: rows, windows])
-def test_a_function_and_json_lines_beside_csv(rows, step, tmp_path):
+def test_function_and_jsonl_sinks_keep_json_values_beside_a_csv_sink(rows, step, tmp_path):
     got = []
     made = step(rows)
     sinks = [

@@ -88,7 +88,7 @@ STEPS = ["_write", "_show", "_list", "_put_away"]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("where", "step"), some(itertools.product(["before", "behind"], STEPS), 0, 4, 5, 6, 7))
-def test_a_process_that_dies_at_a_step(tmp_path, reader, step, where):
+def test_a_merge_recovers_from_a_crash_at_any_step(tmp_path, reader, step, where):
     make_inputs(tmp_path, 300)
     writer = GrowingInputs(tmp_path)
     writer.start()
@@ -101,7 +101,7 @@ def test_a_process_that_dies_at_a_step(tmp_path, reader, step, where):
 
 
 @pytest.mark.soak
-def test_a_stream_that_is_killed_at_random(tmp_path, reader):
+def test_merged_output_survives_random_kills(tmp_path, reader):
     make_inputs(tmp_path, 300)
     writer = GrowingInputs(tmp_path)
     draw = random.Random(30)
@@ -134,7 +134,7 @@ READERS = {
 }
 
 
-def test_each_form(tmp_path):
+def test_epochs_of_each_format_are_merged(tmp_path):
     make_inputs(tmp_path, 300)
     writer = GrowingInputs(tmp_path)
     writer.start()
@@ -154,7 +154,7 @@ def test_each_form(tmp_path):
         assert {key(row): row for row in found} == wanted
 
 
-def test_a_job_that_began_before_a_merge_goes_on(tmp_path, monkeypatch):
+def test_a_job_that_began_before_a_merge_continues(tmp_path, monkeypatch):
     make_inputs(tmp_path, 1000)
     out = tmp_path / "out"
     sink = [clicks(tmp_path, follow=True).write_csv(out, run=False)]
@@ -203,7 +203,7 @@ def test_a_merge_that_is_given_up_leaves_nothing(tmp_path):
     assert len(list(tmp_path.iterdir())) == 12, "the epochs, and the list"
 
 
-def test_epochs_that_may_come_again_are_left_alone(tmp_path):
+def test_epochs_that_may_be_replayed_are_not_merged(tmp_path):
     merger = merger_of(tmp_path, lambda: 7)
     merger.begin()
     merger.finish()
@@ -214,7 +214,7 @@ def test_epochs_that_may_come_again_are_left_alone(tmp_path):
     assert merged.read_text() == "n\n1\n2\n3\n4\n5\n6\n7\n"
 
 
-def test_how_many_folders_there_are(monkeypatch):
+def test_merging_bounds_the_number_of_folders(monkeypatch):
     monkeypatch.setattr(merged_epochs, "FOLDERS_MIN", 32)
     sizes = []
     copied = 0
@@ -234,7 +234,7 @@ def test_how_many_folders_there_are(monkeypatch):
     assert choose([20_000, 20_000, 20_000], 50_000) == (1, 3)
 
 
-def test_the_option(tmp_path):
+def test_invalid_uses_of_the_compact_option_are_refused(tmp_path):
     make_inputs(tmp_path, 10)
     rows = clicks(tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match="compact='1k': write a target file size"):

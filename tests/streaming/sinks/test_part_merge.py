@@ -140,14 +140,14 @@ def test_several_workers_give_the_order_of_one(tmp_path, source, name):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PROGRAMS)
-def test_so_do_all_layouts_with_many_batches(tmp_path, source, name):
+def test_all_worker_layouts_give_the_same_order_with_many_batches(tmp_path, source, name):
     layouts = [Layout(2, 2), Layout(3, 3), Layout(4, 4), Layout(4, 1), Layout(2, 4), Layout(1, 2)]
     compare(planned(PROGRAMS[name](source), "jsonl"), tmp_path, layouts, events(9000, seed=1, disorder_ms=6))
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("forms", [["arrow"], ["jsonl", "csv", "arrow"]])
-def test_each_end_merges_its_own_form(tmp_path, source, monkeypatch, forms):
+def test_each_sink_merges_its_own_format(tmp_path, source, monkeypatch, forms):
     pytest.importorskip("pyarrow")
     monkeypatch.setattr("mrcore.formats.arrow.table_writer.BATCH_BYTES", 1000)
     monkeypatch.setattr("mrcore.formats.arrow.table_writer.GROUP_BYTES", 1000)

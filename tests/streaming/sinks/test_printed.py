@@ -30,14 +30,14 @@ def check(folder):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("kill", [("WriteJournal", "behind", 3), ("Publish", "before", 3), ("Publish", "behind", 3)])
-def test_the_process_dies(tmp_path, kill):
+def test_printed_output_is_correct_after_the_process_dies(tmp_path, kill):
     make_inputs(tmp_path, 1500)
     assert ended(start(tmp_path, kill, drains=True, ends=printed, snapshot="1h")) == -signal.SIGKILL
     assert ended(start(tmp_path, drains=True, ends=printed, snapshot="1h")) == 0
     check(tmp_path)
 
 
-def test_a_worker_dies(tmp_path, monkeypatch):
+def test_printed_output_is_correct_after_a_worker_dies(tmp_path, monkeypatch):
     make_inputs(tmp_path, 300)
     monkeypatch.setenv("PYTHONPATH", os.path.dirname(sys.modules["dying_worker"].__file__))
     monkeypatch.setattr(worker_processes, "MODULE", "dying_worker")

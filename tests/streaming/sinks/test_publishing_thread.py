@@ -105,7 +105,7 @@ def test_a_stop_commits_the_staged_epoch_and_reads_no_further(log, start):
 
 
 @pytest.mark.slow
-def test_a_worker_dies_while_a_sink_reads_its_files(log, start):
+def test_a_worker_death_while_a_sink_reads_its_files_loses_no_rows(log, start):
     gate = threading.Event()
     sink = Memory(lambda: gate.wait(60))
     stream = start(sink, workers=2, snapshot="1ms")
@@ -188,7 +188,7 @@ def test_a_sink_cannot_wait_for_its_own_stream(start):
 @pytest.mark.soak
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("workers", [1, 2])
-def test_an_outage_of_two_minutes(log, start, workers):
+def test_memory_stays_bounded_during_an_outage_of_two_minutes(log, start, workers):
     def resident_bytes(pids):
         return sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids) * os.sysconf("SC_PAGESIZE")
 

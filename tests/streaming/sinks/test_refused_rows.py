@@ -87,7 +87,7 @@ def test_the_error_names_the_row_and_a_restart_continues(case):
 @pytest.mark.slow
 @pytest.mark.parametrize("event", [("rows", 1), ("committed", 1), ("rows", 3), ("committed", 3)])
 @pytest.mark.parametrize("error", [mr.Unavailable, mr.MrcoreError])
-def test_a_failure_in_an_epoch_that_is_committed_in_parts(case, event, error):
+def test_a_failure_in_a_partly_committed_epoch_neither_loses_nor_repeats_rows(case, event, error):
     sink = case.sink(failing(error("failed"), event), part_rows=3)
     if error is mr.MrcoreError:
         with pytest.raises(error, match="failed"):
@@ -99,7 +99,7 @@ def test_a_failure_in_an_epoch_that_is_committed_in_parts(case, event, error):
     ("owner", "step"),
     [(DeadLetters, "append_refused"), (StreamRefusals, "_write_totals"), (StateFolder, "remove_refusal_log")],
 )
-def test_a_crash_while_the_letters_are_published(case, monkeypatch, owner, step):
+def test_a_crash_while_dead_letters_are_published_neither_loses_nor_repeats_them(case, monkeypatch, owner, step):
     def crash(*_):
         raise mr.MrcoreError("crashed")
 
@@ -109,7 +109,7 @@ def test_a_crash_while_the_letters_are_published(case, monkeypatch, owner, step)
     case.assert_exact(case.start())
 
 
-def test_a_row_that_a_later_attempt_stores_is_no_letter(case):
+def test_a_row_that_a_later_attempt_stores_is_no_dead_letter(case):
     with pytest.raises(mr.MrcoreError, match="skip_bad=5"):
         case.start(case.sink(bad=range(9)), skip_bad=5).drain()
     case.assert_exact(case.start(skip_bad=5))
@@ -189,7 +189,7 @@ def test_a_suspended_holder_commits_while_its_successor_starts(tmp_path, objects
     case.assert_exact(case.start(case.sink(wake), skip_bad=3))
 
 
-def test_the_letters_of_a_replay_count_beside_those_of_sinks(case, monkeypatch):
+def test_dead_letters_of_a_replay_count_together_with_those_of_sinks(case, monkeypatch):
     monkeypatch.delenv("MRCORE_STRICT_REPLAY")
     case.send([9])
     broken = case.folder / "broken"

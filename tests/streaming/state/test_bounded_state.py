@@ -18,7 +18,7 @@ GROUPS = {
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize("name", GROUPS)
-def test_state_after_many_windows_is_that_after_a_few(tmp_path, name):
+def test_state_does_not_grow_with_the_number_of_windows(tmp_path, name):
     """Files, their bytes and the journal, when the stream has stopped."""
     path = tmp_path / "in.csv"
     out = tmp_path / "out"

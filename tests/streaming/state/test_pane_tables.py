@@ -53,7 +53,9 @@ def keys_of(kind: str, draw: random.Random, time: int) -> int:
 @pytest.mark.parametrize(
     ("kind", "size", "memory"), thinned(["dense", "sums", "sparse", "moving"], [10, 100], [1 << 22, 1 << 25])
 )
-def test_groups_of_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int) -> None:
+def test_window_groups_stay_correct_through_snapshots_merges_and_spills(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, size: int, memory: int
+) -> None:
     """While rows come and windows close, snapshots are written in slices and merged, or memory is given back."""
     monkeypatch.setattr(pane_parts, "FAN", 3)
     draw = random.Random(f"{kind} {size}")

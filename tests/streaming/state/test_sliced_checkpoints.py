@@ -58,7 +58,7 @@ class PlayedWorker:
 
 @pytest.mark.parametrize("name", [*TIMED, *TOTALS])
 @pytest.mark.parametrize("slices_taken", [0, 1, 3])
-def test_a_restart_from_it_gives_the_same_epochs(tmp_path, name, slices_taken):
+def test_a_restart_from_a_sliced_checkpoint_gives_the_same_epochs(tmp_path, name, slices_taken):
     """No slice is taken at once if another operator of the stream writes its slices first."""
     append_events(tmp_path / "in", [])
     if name in TIMED:

@@ -82,7 +82,7 @@ class BothWays:
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("seed", range(12))
-def test_a_table_answers_as_if_rows_had_come_alone(tmp_path, monkeypatch, seed):
+def test_a_table_of_blocks_answers_like_a_table_of_single_rows(tmp_path, monkeypatch, seed):
     monkeypatch.setattr(view_on_disk, "STORED_BYTES", 0)
     monkeypatch.setattr(view_on_disk, "FILE_BYTES", 1000)
     rng = random.Random(seed)
@@ -177,7 +177,7 @@ def test_small_windows_are_in_one_block_and_large_ones_in_several():
     assert b"".join([block.text for block in blocks]) == text
 
 
-def test_a_block_of_which_a_row_changes():
+def test_a_row_inside_a_block_can_be_changed():
     table = ViewTable(1 << 20)
     text = row_text(FORM)
     table.add(text.blocks(text_of(1, "abc", 1), has_head=False))
@@ -187,7 +187,7 @@ def test_a_block_of_which_a_row_changes():
     assert len(table) == 4
 
 
-def test_files_of_a_snapshot_go_with_their_windows(tmp_path):
+def test_snapshot_files_are_removed_with_their_windows(tmp_path):
     (tmp_path / "runs").mkdir()
     end = ViewEnd("clicks", FORM.key, 3 * SECOND)
     files = Files(FORM.columns, "csv", encode_row(NAMES))

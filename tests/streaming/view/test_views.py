@@ -13,7 +13,7 @@ from mrcore.streaming.view.view_rows import Change
 from mrcore.streaming.view.view_table import ViewTable
 
 
-def test_the_first_program(tmp_path):
+def test_a_view_answers_queries_on_a_word_count_of_growing_files(tmp_path):
     """A word count of files that grow, of which programs ask for words; and the same on what is there."""
     logs = tmp_path / "logs"
     logs.mkdir()
@@ -39,7 +39,7 @@ def test_the_first_program(tmp_path):
     assert view.scan(limit=1) == wanted[:1]
 
 
-def test_rows_of_windows(tmp_path):
+def test_a_view_of_windows_has_the_rows_of_a_batch_job(tmp_path):
     make_inputs(tmp_path, 500)
     view = mr.View("clicks", keep="1h")
     stream = clicks(tmp_path, follow=True).submit(view, state=tmp_path / "state")
@@ -56,7 +56,7 @@ def test_rows_of_windows(tmp_path):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("windows", "workers"), thinned([None, mr.Tumbling("1s"), mr.Sessions("1s")], [1, 2]))
-def test_rows_that_do_not_fit_in_memory(tmp_path, monkeypatch, windows, workers):
+def test_a_view_holds_more_rows_than_fit_in_memory(tmp_path, monkeypatch, windows, workers):
     def rows(**how):
         return clicks(tmp_path, **how) if windows is None else visits(tmp_path, windows, **how)
 
@@ -74,7 +74,7 @@ def test_rows_that_do_not_fit_in_memory(tmp_path, monkeypatch, windows, workers)
     assert stream.view[wanted[7]["window_start"], wanted[7]["user"]]["n"] == wanted[7]["n"]
 
 
-def test_rows_of_old_windows_go(tmp_path):
+def test_rows_of_old_windows_expire(tmp_path):
     make_inputs(tmp_path, 1000)
     stream = clicks(tmp_path, follow=True).submit(mr.View("clicks", keep="3s"), state=tmp_path / "state")
     first = datetime.datetime(1970, 1, 1)
@@ -85,7 +85,7 @@ def test_rows_of_old_windows_go(tmp_path):
     stream.stop()
 
 
-def test_the_newest_row_of_a_user(tmp_path):
+def test_a_keyed_view_keeps_the_newest_row_of_each_key(tmp_path):
     make_inputs(tmp_path, 500)
     stream = clicks(tmp_path, follow=True).submit(mr.View("users", key="user"), state=tmp_path / "state")
     stream.drain()
@@ -117,7 +117,7 @@ def test_sessions_that_grow_replace_others(tmp_path):
     ]
 
 
-def test_what_no_view_can_be(tmp_path, monkeypatch):
+def test_invalid_views_are_refused(tmp_path, monkeypatch):
     make_inputs(tmp_path, 100)
     rows = clicks(tmp_path, follow=True)
     with pytest.raises(mr.UsageError, match="keep='1d'"):
@@ -147,7 +147,7 @@ def test_several_views_have_names(tmp_path):
     assert stream.view_named("a")["3"]["user"] == "3"
 
 
-def test_a_key_that_was_forgotten_and_came_back_with_an_older_window(tmp_path):
+def test_an_expired_key_that_returns_with_an_older_window_is_restored(tmp_path):
     table = ViewTable(1 << 20)
     again = ViewTable(1 << 20)
     kept = []

@@ -35,7 +35,7 @@ def counted(rows):
         (lambda rows, out: mr.run([counted(rows).write_csv(out, run=False)]), "mr.submit"),
     ],
 )
-def test_what_a_stream_cannot_do_is_said_at_once(tmp_path, rows, end, said):
+def test_unsupported_stream_operations_are_refused_at_once(tmp_path, rows, end, said):
     with pytest.raises((mr.UsageError, TypeError), match=said):
         end(rows, tmp_path / "out")
 
@@ -57,7 +57,7 @@ def test_a_row_that_cannot_be_read_ends_the_stream_and_names_its_place(tmp_path,
         run(mr.read_csv(tmp_path / "a.csv", schema={"ts": int, "user": str}, follow=True), tmp_path).drain()
 
 
-def test_another_program_does_not_go_on_with_a_state(tmp_path, rows):
+def test_a_different_program_cannot_resume_a_state(tmp_path, rows):
     run(rows, tmp_path).stop()
     with pytest.raises(mr.UsageError, match=r"state belongs to a different stream: .*its transformations"):
         run(rows.where(mr.col("user") != "bob"), tmp_path).drain()
@@ -125,7 +125,7 @@ def test_output_of_others_is_left_alone(tmp_path, rows):
     assert os.listdir(tmp_path / "out") == ["mine.txt"]
 
 
-def test_two_runs_on_one_state(tmp_path, rows):
+def test_a_second_run_on_one_state_is_refused(tmp_path, rows):
     first = run(rows, tmp_path)
     while first.describe() is None:
         pass
@@ -134,7 +134,7 @@ def test_two_runs_on_one_state(tmp_path, rows):
     first.stop()
 
 
-def test_input_that_was_deleted_before_it_was_read(tmp_path, rows):
+def test_input_deleted_before_it_was_read_is_an_error(tmp_path, rows):
     stream = run(rows, tmp_path)
     while not any(one.offset for one in stream.cut().files):
         pass
@@ -156,14 +156,14 @@ def test_a_drained_stream_has_ended(tmp_path, rows):
         run(rows, tmp_path).wait()
 
 
-def test_a_file_that_nobody_can_unpack_is_named(tmp_path):
+def test_a_file_that_cannot_be_decompressed_is_named(tmp_path):
     (tmp_path / "logs").mkdir()
     (tmp_path / "logs" / "a.csv.zip").write_bytes(b"PK\3\4" + bytes(100))
     with pytest.raises(mr.InputError, match=r"zip data, detected by its first bytes: .*decompress it"):
         run(mr.read_csv(tmp_path / "logs", schema={"ts": int, "user": str}, follow=True), tmp_path).drain()
 
 
-def test_names_that_are_no_text(tmp_path):
+def test_a_file_whose_name_is_not_utf8_is_read(tmp_path):
     path = os.fsencode(tmp_path) + b"/\xff.csv"
     with open(path, "wb") as file:
         file.write(b"ts,user\n1,ann\n")
@@ -189,7 +189,7 @@ def test_a_state_of_another_version_is_refused(tmp_path, rows, monkeypatch):
     ],
     ids=["program", "snapshot", "journal", "output"],
 )
-def test_a_full_disk_ends_the_stream_and_it_goes_on_when_there_is_room(
+def test_a_stream_ends_on_a_full_disk_and_resumes_when_there_is_space(
     tmp_path, monkeypatch, size, users, seconds, place
 ):
     """No file can be larger than a size, which is reached at one place first."""
@@ -216,7 +216,7 @@ def test_a_full_disk_ends_the_stream_and_it_goes_on_when_there_is_room(
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch") != []
 
 
-def test_a_key_that_does_not_fit_the_memory(tmp_path, rows):
+def test_a_key_larger_than_the_memory_is_a_budget_error(tmp_path, rows):
     with (tmp_path / "a.csv").open("a") as file:
         file.write("3," + "x" * 900_000 + "\n")
     with pytest.raises(mr.BudgetError, match="give the stream more memory"):

@@ -78,7 +78,7 @@ def test_a_stream_gives_the_rows_of_a_batch_job(tmp_path: Path, query: Any, kind
 @pytest.mark.parametrize("began_in_python", [False, True])
 @pytest.mark.parametrize("name", ["log", "log.jsonl"])
 @pytest.mark.parametrize("has_windows", [False, True])
-def test_a_stream_that_began_in_python_goes_on(
+def test_a_stream_that_began_in_python_resumes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, *, began_in_python: bool, has_windows: bool
 ) -> None:
     """Up to mrcore 0.9.0, only Python ran both kinds of ``extract``."""

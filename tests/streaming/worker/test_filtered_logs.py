@@ -51,7 +51,7 @@ def test_windows_wait_for_the_times_of_dropped_rows_and_no_longer(tmp_path, name
 
 
 @pytest.mark.parametrize("ends", [crash, lambda stream: stream.stop()], ids=["crash", "stop"])
-def test_a_row_behind_the_dropped_ones_is_late_for_windows_that_have_closed(tmp_path, ends):
+def test_a_row_after_dropped_rows_is_late_for_closed_windows(tmp_path, ends):
     append(tmp_path / "a.csv", *[(at, "ann") for at in range(100)])
     append(tmp_path / "b.csv", *[(at, "dropped") for at in range(30)])
     stream = start(program(tmp_path, "where"), tmp_path, snapshot="1h")
@@ -100,7 +100,7 @@ def test_a_log_that_has_new_dropped_rows_at_each_read_leaves_time_for_the_others
 
 
 @pytest.mark.slow
-def test_with_idle_time_goes_on_while_only_dropped_rows_come(tmp_path):
+def test_the_idle_option_advances_time_while_only_dropped_rows_arrive(tmp_path):
     append(tmp_path / "a.csv", (9, "ann"), (9, "ann"))
     rows = mr.read_csv(tmp_path / "a.csv", schema=SCHEMA, follow=True).where(mr.col("user") != "dropped")
     stream = start(counts(rows.with_time("ts", unit="s", disorder="0s", idle="500ms")), tmp_path)

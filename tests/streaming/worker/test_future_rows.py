@@ -89,7 +89,7 @@ def test_a_log_with_only_future_rows_holds_no_window(tmp_path, monkeypatch):
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("name", ["windows", "functions"])
 @pytest.mark.parametrize("ends", [crash, lambda stream: stream.stop()], ids=["crash", "stop"])
-def test_the_decision_stands_when_the_clock_has_reached_the_rows(tmp_path, monkeypatch, name, ends):
+def test_rows_stay_classified_as_future_after_the_clock_reaches_them(tmp_path, monkeypatch, name, ends):
     """One writer is two days ahead. Three days later, the same times are right, and rows behind them are late."""
     clock = time.time
     now = int(time.time()) // 10 * 10

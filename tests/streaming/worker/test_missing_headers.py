@@ -27,7 +27,7 @@ def published(folder):
 
 
 @pytest.mark.parametrize("upgrade", [False, True])
-def test_stream_and_batch_job_read_them_with_the_header_of_the_log(tmp_path, upgrade):
+def test_stream_and_batch_job_read_headerless_files_with_the_header_of_the_log(tmp_path, upgrade):
     rotated(tmp_path, '2,"b\nb"\n3,3\n')
     cut_behind(stream := start(tmp_path, upgrade=upgrade), 3)
     stream.stop()

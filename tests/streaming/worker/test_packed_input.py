@@ -41,7 +41,7 @@ def stream(folder, workers=0):
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", sorted({*MAKERS} - {"lzma"}))
-def test_a_folder_of_compressed_files(folder, monkeypatch, kind):
+def test_a_stream_reads_a_folder_of_compressed_files(folder, monkeypatch, kind):
     """There is memory for one decompressor alone, so files are begun again when it is their turn."""
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 2048)
     monkeypatch.setattr(Decompressors.__init__, "__defaults__", (1,))
@@ -57,7 +57,7 @@ def test_a_folder_of_compressed_files(folder, monkeypatch, kind):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 5])
-def test_a_stream_that_is_killed_within_a_compressed_file(tmp_path, count):
+def test_a_stream_killed_within_a_compressed_file_resumes(tmp_path, count):
     make_inputs(tmp_path, 2000)
     for path in tmp_path.glob("in*.csv"):
         put(tmp_path, path.name, path.read_text())
@@ -69,7 +69,7 @@ def test_a_stream_that_is_killed_within_a_compressed_file(tmp_path, count):
     assert lines_of(tmp_path / "out") == lines_of(tmp_path / "batch") != []
 
 
-def test_a_compressed_file_that_somebody_still_writes(folder):
+def test_a_compressed_file_that_is_still_being_written_is_read_completely(folder):
     data = gzip.compress(text_of(0).encode())
     path = folder / "a.csv.gz"
     path.write_bytes(data[:-100])
@@ -98,7 +98,7 @@ def test_a_damaged_file_is_named(folder, monkeypatch, data, said):
         stream(folder).drain()
 
 
-def test_lines_of_compressed_text(folder):
+def test_a_stream_reads_lines_of_compressed_text(folder):
     put(folder, "a.log", "the cat ", "and the dog\nthe end")
     words = mr.read_text(folder, follow=True).words().count().changes()
     mr.submit([words.write_tsv(folder.parent / "out", run=False)], state=folder.parent / "state").drain()

@@ -121,7 +121,7 @@ def test_a_log_of_csv_keeps_its_header_when_it_is_emptied(tmp_path):
 
 
 @pytest.mark.parametrize(("read", "text"), [(mr.read_csv, b"id,x\n1,a\n"), (mr.read_jsonl, b'{"id":1}\n')])
-def test_the_columns_of_a_log_are_inferred_behind_its_padding(tmp_path, read, text):
+def test_the_columns_of_a_log_are_inferred_after_its_padding(tmp_path, read, text):
     (tmp_path / "in").mkdir()
     with open(tmp_path / "in/a.log", "wb") as writer:
         writer.seek(1 << 36)

@@ -97,7 +97,7 @@ KINDS = {
 
 @pytest.mark.sampled(4)
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_rows_before_a_bad_one_come_out_and_skip_bad_goes_on(tmp_path, kind):
+def test_rows_before_a_bad_row_are_emitted_and_skip_bad_resumes(tmp_path, kind):
     read, bad, reason = KINDS[kind]
     log = tmp_path / "a.log"
     good = lines(range(1, 1500))
@@ -118,7 +118,7 @@ def test_the_rows_before_a_bad_one_come_out_and_skip_bad_goes_on(tmp_path, kind)
 
 
 @pytest.mark.parametrize("kind", ["no json", "function"])
-def test_a_bad_last_line_without_an_end(tmp_path, kind):
+def test_a_bad_unterminated_last_line_fails_or_is_skipped(tmp_path, kind):
     read, bad, _ = KINDS[kind]
     (tmp_path / "a.log").write_bytes(lines([1, 2]) + bad[:-1])
     with pytest.raises(mr.MrcoreError, match="byte 18"):
@@ -155,7 +155,7 @@ def test_windows_and_a_batch_job_up_to_a_cut_leave_out_the_same_rows(tmp_path, b
     ],
     ids=["function", "expression"],
 )
-def test_a_failure_behind_windows_skips_the_row_of_the_window(tmp_path, behind):
+def test_a_failure_after_windows_skips_the_row_of_the_window(tmp_path, behind):
     (tmp_path / "a.csv").write_text("ts,n\n1,3\n11,2\n21,6\n")
     with pytest.raises(mr.MrcoreError, match="skip_bad=100"):
         submit(behind(windows_of(tmp_path / "a.csv")), tmp_path).drain()
@@ -164,7 +164,7 @@ def test_a_failure_behind_windows_skips_the_row_of_the_window(tmp_path, behind):
     assert [json.loads(one["text"])["total"] for one in letters(tmp_path)] == [8]
 
 
-def test_an_expression_that_fails_on_a_late_row(tmp_path):
+def test_a_late_row_on_which_an_expression_fails_is_a_dead_letter(tmp_path):
     (tmp_path / "a.csv").write_text(f"ts,id\n20,0\n20,{HUGE}\n1,{HUGE}\n2,1\n")
     timed = mr.read_csv(tmp_path / "a.csv", follow=True).with_time("ts", unit="s", disorder="0s")
     submit(timed.window(mr.Tumbling("10s")).late().select(id=mr.col("id") * 4), tmp_path, skip_bad=1).drain()
@@ -245,7 +245,7 @@ def test_a_stray_quote_does_not_hold_up_a_log(tmp_path, monkeypatch):
 
 @pytest.mark.sampled(3)
 @pytest.mark.parametrize(("read", "name"), [(of_json, "a.log"), (of_text, "a.log"), (of_json, "a.log.gz")])
-def test_a_line_that_does_not_fit_the_memory(tmp_path, read, name):
+def test_a_line_larger_than_the_memory_counts_as_a_bad_row(tmp_path, read, name):
     text = lines([1]) + b"x" * (9 << 20) + b"\n" + lines([2]) + b"y" * (5 << 20)
     (tmp_path / name).write_bytes(gzip.compress(text, 1) if name.endswith("gz") else text)
     with pytest.raises(mr.BudgetError, match=r"byte 9: .*skip_bad=100"):
@@ -257,7 +257,7 @@ def test_a_line_that_does_not_fit_the_memory(tmp_path, read, name):
     assert (ids_in(tmp_path), [one["text"][:2] for one in letters(tmp_path)]) == ([1, 2], ["xx", "yy"])
 
 
-def test_a_value_of_a_table_that_cannot_be_read(tmp_path):
+def test_an_unreadable_parquet_value_counts_as_a_bad_row(tmp_path):
     names = pa.array([b"a", b"\xff", b"c", b"\xfe"]).view(pa.string())
     pq.write_table(pa.table({"id": [1, 2, 3, 4], "name": names}), tmp_path / "a.parquet")
     rows = mr.read_parquet(tmp_path / "a.parquet", follow=True)
@@ -295,7 +295,7 @@ def killed(run, action, count, *, is_behind):
     ("action", "is_behind"),
     [("letters", False), ("letters", True), ("WriteJournal", True), ("Publish", True), ("Compact", True)],
 )
-def test_kills_neither_lose_nor_repeat_a_letter(tmp_path, monkeypatch, action, is_behind):
+def test_kills_neither_lose_nor_repeat_a_dead_letter(tmp_path, monkeypatch, action, is_behind):
     monkeypatch.setattr("mrcore.streaming.worker.followed_rows.WINDOW", 256)
     bad = {0: b"?\n", 3: TOO_LARGE}
     log = tmp_path / "a.log"
@@ -331,7 +331,7 @@ def test_a_row_that_was_skipped_stays_skipped_if_its_function_recovers(tmp_path)
     assert (ids_in(tmp_path), len(letters(tmp_path))) == ([1, 3], 1)
 
 
-def test_a_start_removes_only_its_own_unfinished_letters(tmp_path):
+def test_a_start_removes_only_its_own_unfinished_dead_letters(tmp_path):
     path = tmp_path / "skipped.jsonl"
     kept = b'mine\n{"stream":"b","epoch":9,"x":1}\n{"stream":"a","epoch":2,"x":1}\n'
     for unfinished in (b"", b'{"str', b'{"stream":"a","epoch":3,"x":1}\n' * 70_000 + b'{"stream":"a","epoch":3'):
@@ -340,7 +340,7 @@ def test_a_start_removes_only_its_own_unfinished_letters(tmp_path):
         assert path.read_bytes() == kept
 
 
-def test_the_command_names_its_flag_and_the_file_of_the_letters(shell):
+def test_the_command_names_its_flag_and_the_dead_letter_file(shell):
     tmp_path = shell.folder
     (tmp_path / "rows.py").write_text(
         "import mrcore as mr\ndef rows(paths):\n"
@@ -355,7 +355,7 @@ def test_the_command_names_its_flag_and_the_file_of_the_letters(shell):
 
 
 @pytest.mark.parametrize("value", [-1, 0.01, True, "1", "one%", "101%", "0.00001%"])
-def test_what_is_no_limit(tmp_path, value):
+def test_an_invalid_skip_limit_is_refused(tmp_path, value):
     (tmp_path / "a.log").write_bytes(lines([1]))
     with pytest.raises(mr.UsageError, match=r"skip (limit|rate)"):
         mr.read_jsonl(tmp_path / "a.log").collect(mr.Local(skip_bad=value))

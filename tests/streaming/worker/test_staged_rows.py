@@ -37,7 +37,7 @@ def test_rows_go_into_files_that_are_open(folders, tmp_path):
     assert outputs == stage_rows([(2, b"1\n2\n")], elsewhere, "epoch-1/part-0", BOTH)
 
 
-def test_files_that_nobody_needs_are_removed(folders):
+def test_unneeded_staged_files_are_removed(folders):
     """An epoch without rows, or one of another number, leaves nothing behind."""
     ahead = StageAhead(folders, BOTH)
     ahead.open("epoch-1/part-0")

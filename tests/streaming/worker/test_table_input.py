@@ -93,7 +93,7 @@ def test_the_rows_are_those_of_a_batch_job(folder, monkeypatch, form, program):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("action", "form"), thinned([one for one in ACTIONS if one != "End"], FORMS[:2]))
-def test_a_stream_that_is_killed_within_a_row_group(folder, monkeypatch, action, form):
+def test_a_stream_killed_within_a_row_group_resumes(folder, monkeypatch, action, form):
     read_at_once(monkeypatch, 100)
     put(folder, "a", form)
     put(folder, "b", form, first=100)
@@ -164,7 +164,7 @@ def test_interleaved_files_skip_exactly_the_rows_with_bad_text(folder, monkeypat
 
 
 @pytest.mark.parametrize("compression", ["snappy", "brotli"])
-def test_the_letter_of_a_failed_row_has_its_values(folder, compression):
+def test_the_dead_letter_of_a_failed_row_has_its_values(folder, compression):
     parquet.write_table(arrow.table({"n": range(5000)}), folder / "a.parquet", 3000, compression=compression)
     letters = folder.parent / "letters.jsonl"
     how = {"skip_bad": 1, "skipped": letters, "executor": mr.Inline()}
@@ -200,7 +200,7 @@ def test_columns_are_checked_as_in_a_batch_job(folder):
         running.drain()
 
 
-def test_values_that_look_like_the_end_of_a_stream_of_arrow(folder):
+def test_values_that_resemble_the_arrow_end_marker_do_not_complete_a_file(folder):
     true = arrow.record_batch({"v": arrow.array([True] * 32)})
     with open(folder / "a.arrows", "w+b") as file:
         with arrow.ipc.new_stream(file, true.schema) as writer:

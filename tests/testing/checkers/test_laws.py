@@ -39,14 +39,14 @@ def test_a_task_is_committed_once(records, why):
     assert error.value.law == "committed_once"
 
 
-def test_what_may_be_committed():
+def test_a_task_may_be_committed_again_after_its_output_is_lost():
     law = CommittedOnce()
     for record in (commit(0), commit(0, task=1), LOST, commit(1), END):
         law.on_record_durable(record)
 
 
 @pytest.mark.parametrize("found, holds", [(b"right", True), (b"wrong", False)])
-def test_outputs_are_the_oracles(found, holds):
+def test_outputs_must_match_the_oracle(found, holds):
     story = SimpleNamespace(
         outcomes={"j": "succeeded", "failed": "failed"},
         published=lambda job: {(0, 0): found},

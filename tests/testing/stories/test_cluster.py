@@ -87,7 +87,7 @@ def test_outputs_of_jobs_that_succeeded_are_those_of_the_oracle(stories):
     assert succeeded > len(SEEDS) // 2
 
 
-def test_witnesses_hear_all_of_it(stories):
+def test_witnesses_receive_every_record_of_a_simulation(stories):
     for story, heard in stories:
         assert heard.stories == [story]
         assert heard.records == story.cluster.node.history
@@ -119,7 +119,7 @@ def test_a_trace_may_be_written_whole():
 
 
 @pytest.mark.slow
-def test_a_seed_tells_the_same_story_in_every_process():
+def test_a_seed_gives_the_same_simulation_in_every_process():
     told_by = []
     for hash_seed in ("0", "4242"):
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(Path(mrcore.__file__).parents[1])}

@@ -29,7 +29,7 @@ def test_only_the_last_stage_is_final():
 
 
 @pytest.mark.parametrize("change", ["another output", "two exchanged", "a record more"])
-def test_whatever_goes_wrong_shows_in_the_output(change):
+def test_every_computation_fault_changes_the_output(change):
     outputs, _ = expect(TASKS)
     right = compute(TASKS[2][1], outputs, ())
     skip = ()
@@ -42,7 +42,7 @@ def test_whatever_goes_wrong_shows_in_the_output(change):
     assert compute(TASKS[2][1], outputs, skip)[0] != right[0]
 
 
-def test_a_missing_input_is_not_passed_over():
+def test_a_missing_input_is_not_ignored():
     outputs, _ = expect(TASKS)
     del outputs[1, 1]
     with pytest.raises(KeyError):

@@ -25,7 +25,7 @@ def calm_scenario(**changes):
 
 
 @pytest.mark.parametrize("kind", ["process", "machine", "power", "between"])
-def test_it_crashes_and_restarts(kind):
+def test_the_coordinator_restarts_after_each_kind_of_crash(kind):
     scenario = calm_scenario()
     crashes = tuple((n * S, kind) for n in range(1, 12, 4))
     story = play_scenario(dataclasses.replace(scenario, crashes=crashes))
@@ -34,7 +34,7 @@ def test_it_crashes_and_restarts(kind):
     assert epochs == list(range(1, 1 + len(epochs))) and len(epochs) > 1
 
 
-def test_a_calm_story_has_one_life_and_no_failures():
+def test_a_simulation_without_faults_has_no_restarts_or_failures():
     story = play_scenario(calm_scenario())
     assert story.is_over and story.coverage["coordinator.start"] == 1
     kinds = ("die_process", "disconnected", "lease_lost", "refused", "disk_error", "fail_user_code")
@@ -44,7 +44,7 @@ def test_a_calm_story_has_one_life_and_no_failures():
     )
 
 
-def test_a_journal_that_forgets_is_found_out():
+def test_a_journal_that_loses_records_is_detected():
     class Forgetful(Witness):
         def on_started(self, coordinator):
             self.cluster.node.history.append(LifeBegan(77))  # as if that had been durable
@@ -53,7 +53,7 @@ def test_a_journal_that_forgets_is_found_out():
         play_scenario(dataclasses.replace(calm_scenario(), crashes=((S, "process"),)), [Forgetful()])
 
 
-def test_decisions_are_heard_before_they_are_done():
+def test_decisions_are_observed_before_they_are_executed():
     class Order(Witness):
         def __init__(self):
             self.decided = []

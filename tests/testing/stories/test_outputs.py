@@ -20,7 +20,7 @@ def outputs(world):
 
 
 @pytest.mark.parametrize("operations", range(4))
-def test_a_cut_while_writing_is_an_error(world, outputs, operations):
+def test_a_power_cut_while_writing_is_an_error(world, outputs, operations):
     outputs.disk.cut_power_after(operations)
     with pytest.raises(OSError, match="Input/output error"):
         outputs.write(SHARED, "a", b"text")
@@ -43,12 +43,12 @@ def test_publishing_is_done_again_until_it_is_durable(outputs, operations):
     assert read_file(outputs.disk, FINAL, "source", 100) is None
 
 
-def test_a_committed_output_that_is_gone_ends_the_story(outputs):
+def test_a_missing_committed_output_ends_the_simulation(outputs):
     with pytest.raises(AssertionError, match="was committed, but its output file is missing"):
         outputs.publish("source", "target")
 
 
-def test_a_cut_while_removing_is_no_error(outputs):
+def test_a_power_cut_while_removing_is_no_error(outputs):
     write_durably(outputs.disk, SHARED, "a", b"text")
     outputs.disk.cut_power_after(0)
     outputs.remove("a")

@@ -12,7 +12,7 @@ from mrcore.testing.stories.scenario import draw_scenario, honest, number_at, po
 SCENARIOS = [draw_scenario(seed) for seed in range(300)]
 
 
-def test_a_seed_is_one_scenario():
+def test_a_seed_determines_its_scenario():
     assert draw_scenario(5) == SCENARIOS[5] != SCENARIOS[6]
 
 
@@ -65,5 +65,5 @@ def test_every_kind_of_fault_is_in_some_scenario_and_in_others_not():
     assert failures == set(FailureClass)
 
 
-def test_records_have_places():
+def test_record_numbers_convert_to_positions_and_back():
     assert [number_at(position_of(number)) for number in range(20)] == list(range(20))

@@ -56,7 +56,7 @@ def test_a_host_that_loses_power_ends_all_its_workers():
     assert coverage["worker.die_machine"] + coverage["worker.power_cut"] > 0 and coverage["disk.crash"] > 0
 
 
-def test_a_worker_that_stalls_loses_its_lease_and_goes_on():
+def test_a_stalled_worker_loses_its_lease_and_continues():
     class Lives(Witness):
         def __init__(self):
             self.generations = {}

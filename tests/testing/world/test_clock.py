@@ -40,7 +40,7 @@ def test_a_cancelled_timer_does_not_fire_and_is_not_counted(times, cancelled):
 
 
 @given(times=TIMES, until_ns=st.integers(0, 31))
-def test_running_until_an_instant_stops_there_and_goes_on_later(times, until_ns):
+def test_running_until_an_instant_stops_there_and_can_be_resumed(times, until_ns):
     clock = Clock()
     fired = []
     for time_ns in times:
@@ -52,7 +52,7 @@ def test_running_until_an_instant_stops_there_and_goes_on_later(times, until_ns)
     assert fired == sorted(times)
 
 
-def test_what_a_timer_asks_for_in_the_past_happens_now_behind_what_is_due_now():
+def test_a_timer_set_in_the_past_fires_now_after_those_already_due():
     clock = Clock(start_ns=5)
     fired = []
     clock.at(10, lambda: clock.at(3, lambda: fired.append(("late", clock.now_ns))))
@@ -71,7 +71,7 @@ def test_steps_are_single_events():
     assert [clock.step(), clock.step(), fired] == [True, False, [2, 3]]
 
 
-def test_a_world_that_turns_in_a_circle_is_stopped():
+def test_a_simulation_in_an_endless_loop_is_stopped():
     clock = Clock()
 
     def again():

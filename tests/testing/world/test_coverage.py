@@ -13,11 +13,11 @@ def counted(names, declared=()):
     return coverage
 
 
-def test_a_name_never_heard_of_happened_never():
+def test_an_unknown_name_has_a_count_of_zero():
     assert Coverage()["disk.flip"] == Coverage().seeds("disk.flip") == len(Coverage()) == 0
 
 
-def test_the_counts_of_one_seed_are_those_of_one_seed():
+def test_the_table_of_one_seed_counts_that_seed_once():
     assert counted(["a", "a"], declared=["b"]).table() == "count  seeds  name\n    2      1  a\n    0      0  b\n"
 
 

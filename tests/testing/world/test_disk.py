@@ -46,13 +46,13 @@ def test_files_are_written_read_cut_renamed_and_removed():
 
 
 @pytest.mark.parametrize("operation", ["unlink", "rename"])
-def test_what_is_not_there_is_not_found(operation):
+def test_a_missing_file_is_not_found(operation):
     directory = make_disk()[0].directory(b"/a")
     with pytest.raises(FileNotFoundError):
         getattr(directory, operation)(*["x", "y"][: 1 + (operation == "rename")])
 
 
-def test_a_directory_is_held_by_one_until_it_is_closed_or_power_fails():
+def test_a_directory_lock_is_exclusive_until_it_is_closed_or_power_fails():
     disk, _ = make_disk()
     first = disk.directory(b"/a")
     second = disk.directory(b"/a")
@@ -72,7 +72,7 @@ def test_a_directory_is_held_by_one_until_it_is_closed_or_power_fails():
     disk.directory(b"/a").lock()
 
 
-def test_what_was_open_when_power_failed_or_was_closed_is_dead():
+def test_handles_are_invalid_after_a_power_failure_or_a_close():
     disk, _ = make_disk()
     directory = disk.directory(b"/a")
     file = directory.open("x")
@@ -145,7 +145,7 @@ def test_a_full_disk_takes_a_part_and_says_so():
     assert coverage["disk.full"] == 1
 
 
-def test_a_sync_that_failed_leaves_nobody_knows_what():
+def test_a_failed_sync_leaves_the_content_undefined():
     left = set()
     for seed in range(60):
         disk, coverage = make_disk(seed, only(sync_fails=1.0))

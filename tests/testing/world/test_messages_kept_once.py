@@ -219,13 +219,13 @@ def test_each_message_is_kept_once_and_every_kind_of_fault_happens_in_some_seed(
     assert total.below(1) == [], total.table()
 
 
-def test_two_seeds_are_two_stories():
+def test_different_seeds_give_different_simulations():
     assert len({told(seed) for seed in range(5)}) == 5
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seeds", [("1", "2")])
-def test_a_seed_tells_the_same_story_in_every_process(seeds):
+def test_a_seed_gives_the_same_simulation_in_every_process(seeds):
     told_by = []
     for hash_seed in ("0", "4242"):
         environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": str(Path(mrcore.__file__).parents[1])}

@@ -100,7 +100,7 @@ def test_sending_on_a_connection_known_to_be_over_is_an_error():
         pair.far.end.send(b"x")
 
 
-def test_where_nobody_listens_a_connection_is_refused():
+def test_a_connection_without_a_listener_is_refused():
     pair = Pair()
     pair.network.crash("b")
     pair.run_ms(5)
@@ -113,7 +113,7 @@ def test_where_nobody_listens_a_connection_is_refused():
     ending=st.sampled_from(["", "close", "abort", "crash", "silent"]),
     faulty=st.booleans(),
 )
-def test_what_arrives_is_a_prefix_of_what_was_sent(seed, sizes, ending, faulty):
+def test_received_bytes_are_a_prefix_of_the_sent_bytes(seed, sizes, ending, faulty):
     pair = Pair(HARSH if faulty else CALM_NETWORK, seed)
     rng = random.Random(seed)
     pair.network.start_faults()
@@ -148,9 +148,7 @@ def test_what_arrives_is_a_prefix_of_what_was_sent(seed, sizes, ending, faulty):
     lasts_ms=st.integers(1, 5000),
     late=st.integers(0, 3),
 )
-def test_nothing_is_delivered_across_a_partition_and_what_it_held_up_arrives_after(
-    seed, both_ways, faulty, lasts_ms, late
-):
+def test_a_partition_delays_delivery_until_it_heals(seed, both_ways, faulty, lasts_ms, late):
     faults = dataclasses.replace(NetworkFaults(), cut=0.5, slow=0.5, clog=0.2) if faulty else CALM_NETWORK
     pair = Pair(dataclasses.replace(faults, refuse=0, break_lost=0, break_delivered=0, half_open=0, late=0), seed)
     pair.run_ms(2)
@@ -200,7 +198,7 @@ def test_connecting_needs_both_ways(sources):
     assert pair.coverage["network.unreachable"] == 1
 
 
-def test_a_late_connection_delivers_after_its_sender_has_gone_on_with_another():
+def test_a_delayed_connection_delivers_after_its_sender_has_switched_to_another():
     pair = Pair()
     pair.run_ms(5)
     pair.near.end.send(b"old")
@@ -232,7 +230,7 @@ def test_a_half_open_connection_lives_on_for_one_side_and_swallows_what_it_sends
     assert seen == {"near", "far"}
 
 
-def test_a_break_may_come_before_or_behind_the_last_bytes():
+def test_a_break_may_come_before_or_after_the_last_bytes():
     for kind, arrives in (("break_lost", b""), ("break_delivered", b"x" * 100)):
         pair = Pair()
         pair.run_ms(5)
@@ -244,7 +242,7 @@ def test_a_break_may_come_before_or_behind_the_last_bytes():
         assert len(pair.near.closed) == len(pair.far.closed) == 1
 
 
-def test_a_node_that_died_hears_nothing_and_its_last_words_arrive():
+def test_a_dead_node_receives_nothing_and_its_last_bytes_arrive():
     ends = []
     for seed in range(20):
         pair = Pair(seed=seed)
@@ -260,7 +258,7 @@ def test_a_node_that_died_hears_nothing_and_its_last_words_arrive():
     assert 0 < ends.count("reset") < ends.count("closed") < len(ends) == 20
 
 
-def test_the_death_of_a_machine_is_learned_late_if_at_all_by_what_it_says():
+def test_a_silent_machine_crash_is_detected_only_by_a_timeout():
     times = []
     for seed in range(20):
         pair = Pair(seed=seed)

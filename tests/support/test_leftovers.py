@@ -29,7 +29,7 @@ def run(tmp_path):
     return run
 
 
-def test_a_run_that_leaves_nothing_is_well_and_leaves_no_folder(run):
+def test_a_run_without_leftovers_passes_and_leaves_no_folder(run):
     status, out, left = run("assert os.environ['TMPDIR'] in str(tmp_path)")
     assert (status, left) == (0, []), out
 

@@ -17,7 +17,7 @@ def arrivals(network, clock, count=1000):
     return got
 
 
-def test_some_get_lost_some_come_twice_and_some_overtake_others():
+def test_datagrams_are_lost_duplicated_and_reordered():
     clock = Clock()
     got = arrivals(Datagrams(clock, random.Random(1), loss=0.1, doubled=0.1), clock)
     assert 850 < len(set(got)) < 950
@@ -25,7 +25,7 @@ def test_some_get_lost_some_come_twice_and_some_overtake_others():
     assert got != sorted(got)
 
 
-def test_a_partition_holds_them_and_nobody_gets_them_later():
+def test_datagrams_sent_during_a_partition_are_never_delivered():
     clock = Clock()
     network = Datagrams(clock, random.Random(1))
     network.partition(["a"], ["b"], both_ways=False)

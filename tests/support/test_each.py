@@ -19,7 +19,7 @@ def test_all_values_are_run_in_their_order_and_fixtures_are_passed_on():
     assert seen == [("f", 1, 2, "x"), ("f", 1, 2, "y"), ("f", 3, 4, "x"), ("f", 3, 4, "y")]
 
 
-def test_the_value_that_failed_is_in_the_note_and_none_is_a_failure():
+def test_a_failing_value_is_named_in_a_note_and_an_empty_list_fails():
     @each("size", [1, 2, 3])
     def looped(size):
         assert size != 2
